@@ -1,6 +1,7 @@
 """``bridge import``: translate another tool's configuration."""
 
-from typing import BinaryIO
+import os
+from typing import Any, BinaryIO
 
 import click
 
@@ -14,8 +15,17 @@ def import_() -> None:
 
 @import_.command()
 @click.argument("file", type=click.File("rb"))
+@click.option("--connector", metavar="NAME", help="The connector, if the file has several.")
 @click.option("--app", metavar="NAME", help="The app's name. Default: the connector's name.")
-@click.option("--bootstrap-servers", metavar="HOST:PORT", help="The brokers of the Connect worker.")
+@click.option(
+    "--bootstrap-servers",
+    metavar="HOST:PORT",
+    help="The brokers of the Connect worker. Also reads the connector's topics and database.",
+)
+@click.option(
+    "--database-url", metavar="URL", help="Read column types here, not at the connector's host."
+)
+@click.option("--offline", is_flag=True, help="Connect to nothing.")
 @click.option(
     "--table", metavar="SCHEMA.TABLE", help="The outbox table. Default: table.include.list."
 )
@@ -26,33 +36,32 @@ def import_() -> None:
     multiple=True,
     help="A column's SQL type, such as 'aggregateid=bigint not null'; may be repeated.",
 )
+@click.option(
+    "--accept",
+    metavar="NAME",
+    multiple=True,
+    help="Accept a difference that a refusal has named; may be repeated, or be a glob.",
+)
 def debezium(
-    file: BinaryIO,
-    app: str | None,
-    bootstrap_servers: str | None,
-    table: str | None,
-    columns: tuple[str, ...],
+    file: BinaryIO, connector: str | None, columns: tuple[str, ...], **options: Any
 ) -> None:
     """Print the equivalent of a Debezium outbox connector.
 
-    FILE holds the connector's JSON; - is standard input. Comments in the output name the options
-    that have no equivalent. Passwords become variables. Connects to nothing.
+    FILE holds the connector as JSON, as a KafkaConnector resource, or as properties of Kafka
+    Connect or Debezium Server; - is standard input. Refuses a connector whose records bridge would
+    change. Passwords become variables. Without --bootstrap-servers and --database-url, it connects
+    to nothing.
     """
     from bridge.ops.debezium_import.connector import read_connector  # noqa: PLC0415 - slow
-    from bridge.ops.debezium_import.translation import translate  # noqa: PLC0415
+    from bridge.ops.debezium_import.translation import Arguments, translate  # noqa: PLC0415
 
     pairs = [column.partition("=")[::2] for column in columns]
     if not all(name and declared for name, declared in pairs):
         raise click.BadParameter("expected NAME=TYPE", param_hint="--column")
-    found = translate(
-        read_connector(file),
-        app=app,
-        bootstrap_servers=bootstrap_servers,
-        table=table,
-        column_types={name.strip(): " ".join(declared.lower().split()) for name, declared in pairs},
-    )
+    if options["offline"] and options["database_url"]:
+        raise click.UsageError("--offline conflicts with --database-url")
+    types = {name.strip(): " ".join(declared.lower().split()) for name, declared in pairs}
+    given = Arguments(**options, column_types=types, environ=os.environ)
+    found = translate(read_connector(file, connector), given)
     click.echo(found.yaml, nl=False)
-    if found.unsupported:
-        click.echo(f"No equivalent: {', '.join(found.unsupported)}", err=True)
-    if found.unsupported or found.assumptions:
-        click.echo("Read the comments at the top of the output before you use it.", err=True)
+    click.echo("\n".join(found.notes), err=True)

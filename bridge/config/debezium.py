@@ -18,7 +18,7 @@ from bridge.envelope.formats.debezium_columns import (
 )
 from bridge.envelope.formats.debezium_converters import Converter
 from bridge.envelope.headers import is_reserved
-from bridge.layouts import Layout
+from bridge.layouts import Layout, reference
 
 __all__ = ["Debezium"]
 
@@ -51,6 +51,7 @@ class Debezium(Section):
 
     Attributes:
         key_converter, value_converter: the Kafka Connect converter whose output is written.
+        header_converter: the same for the header ``id`` and for `headers`.
         key_type, payload_type: the SQL types of the key's and the payload's column.
         expand_json: publish a JSON payload as a structure instead of a string.
         keep_nulls, keep_empty_arrays: keep such members of an expanded payload.
@@ -65,6 +66,7 @@ class Debezium(Section):
     key_type: Annotated[str, AfterValidator(_one_of(KEY_TYPES))] = "text not null"
     value_converter: Converter = "string"
     payload_type: Annotated[str, AfterValidator(_one_of(PAYLOAD_TYPES))] = "json"
+    header_converter: Literal["string", "json", "json-schemas"] = "string"
     expand_json: bool = False
     keep_nulls: bool = False
     keep_empty_arrays: bool = False
@@ -90,6 +92,8 @@ class Debezium(Section):
         if binary and self.envelope and self.value_converter in ("string", "bytes"):
             what = "needs value_converter json, json-schemas or avro for a payload of bytes"
             yield ("envelope",), what
+        if self.key_converter == "string" and self.key_type.startswith("binary"):
+            yield ("key_type",), "binary(16) needs another key_converter than string"
         if self._names_envelope and not self.schema_name:
             yield ("schema_name",), "is required for an envelope with schemas: PREFIX.SCHEMA.TABLE"
         fields = [PAYLOAD_FIELD, *(placed.name for placed in self.placed_in_envelope)]
@@ -111,17 +115,18 @@ class Debezium(Section):
         if shards > 1 and self.key_converter != "string":
             what = "needs relay.shards: 1, or several shards would write to one partition"
             yield ("key_converter",), f"{self.key_converter} {what}"
-        if not layout.is_own and self.id_column != (layout.event_id or "id"):
+        if not layout.is_own and self.id_column != reference(layout.event_id or "id").header:
             yield ("id_column",), "must equal columns.event_id, by which a cut-over matches events"
         if layout.metadata:  # each event has its own names
             return
+        read = [reference(name).header for name in layout.headers]
         for key, columns in (
             ("id_column", self.placed_in_headers[:1]),
             ("headers", self.placed_in_headers[1:]),
             ("envelope", self.placed_in_envelope),
         ):
-            for column, _, _ in columns:
-                if column not in layout.headers:
+            for column, *_ in columns:
+                if column not in read:
                     yield (key,), f"column {column} is not read: add it to columns.headers"
 
     @property
@@ -139,13 +144,14 @@ class Debezium(Section):
         """The settings that change keys or values. Cursors hold it: never change its wording."""
         key, value = self.key_converter, self.value_converter
         flags = ("expand_json", "keep_nulls", "keep_empty_arrays", "tombstones")
+        is_stored = value == "string" and not self.payload_type.startswith("mysql-json")
         parts = [
             f"key {key}" if key == "string" else f"key {key} of {self.key_type}",
-            f"value {value}" if value == "string" else f"value {value} of {self.payload_type}",
+            f"value {value}" if is_stored else f"value {value} of {self.payload_type}",
             *(flag for flag in flags if getattr(self, flag)),
             *(
                 f"field {name} from {column} {self.column_types.get(column, 'text')}"
-                for column, name, _ in self.placed_in_envelope
+                for column, name, *_ in self.placed_in_envelope
             ),
         ]
         if self._names_envelope:
@@ -169,4 +175,5 @@ class Debezium(Section):
         return [self._placed(item.partition(":")[0], item.rpartition(":")[2]) for item in items]
 
     def _placed(self, column: str, name: str) -> PlacedColumn:
-        return PlacedColumn(column, name, ColumnType(self.column_types.get(column, "text")))
+        declared = ColumnType(self.column_types.get(column, "text"))
+        return PlacedColumn(column, name, declared, self.header_converter)

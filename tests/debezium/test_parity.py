@@ -9,22 +9,15 @@ from itertools import cycle
 import psycopg
 import pytest
 
-from tests.hostile.consumer import TopicReader
-from tests.hostile.relays import Bridge
-from tests.integration.administration import Administrator
+from tests.debezium.comparison import JSON, ROUTER, Comparison, converters, routing
 from tests.services.debezium import (
     AVRO_CONVERTER_PLUGIN,
     POSTGRES_PLUGIN,
     connect_worker,
     outbox_connector,
 )
-from tests.waiting import wait_until
 
 pytestmark = pytest.mark.stores
-
-_STRING = "org.apache.kafka.connect.storage.StringConverter"
-_JSON = "org.apache.kafka.connect.json.JsonConverter"
-_ROUTER = "transforms.outbox."
 
 _KEYS = ["1", "", " a b ", 'q"b\\s/', "tab\tline\n\x01\x1f\x7f", "Größe", "日本", "😀", "\u2028"]
 _DOCUMENTS = [
@@ -79,30 +72,24 @@ _EXTRA_COLUMNS = {
     "seen": ("timestamp", "1969-12-31 23:59:58.5"),
     "coarse": ("timestamp(3)", "2024-02-29 01:02:03.456"),
     "zoned": ("timestamptz", "2024-02-29 01:02:03.12+02"),
+    "zoned3": ("timestamptz(3)", "2024-02-29 01:02:03.12+02"),
+    "zoned0": ("timestamptz(0)", "2024-02-29 01:02:03+02"),
+    "seconds": ("timestamp(0)", "2024-02-29 01:02:03"),
     "whole": ("timestamptz", "2024-02-29 01:02:03+00"),
 }
-
-
-def _converters(key, value):
-    options = {}
-    for side, kind in (("key", key), ("value", value)):
-        options[f"{side}.converter"] = _STRING if kind == "string" else _JSON
-        if kind == "json":
-            options[f"{side}.converter.schemas.enable"] = "false"
-    return options
 
 
 def _placed(placement):
     items = [f"type:{placement}:eventType", f"id:{placement}:eventId"]
     items += [f"{column}:{placement}" for column in _EXTRA_COLUMNS]
-    return {f"{_ROUTER}table.fields.additional.placement": ",".join(items)}
+    return {f"{ROUTER}table.fields.additional.placement": ",".join(items)}
 
 
-_EXPAND = {f"{_ROUTER}table.expand.json.payload": "true"}
-_TOMBSTONES = {f"{_ROUTER}route.tombstone.on.empty.payload": "true"}
+_EXPAND = {f"{ROUTER}table.expand.json.payload": "true"}
+_TOMBSTONES = {f"{ROUTER}route.tombstone.on.empty.payload": "true"}
 _KEEP = {
-    f"{_ROUTER}table.json.payload.null.behavior": "optional_bytes",
-    f"{_ROUTER}table.json.payload.empty.array.behavior": "optional_string",
+    f"{ROUTER}table.json.payload.null.behavior": "optional_bytes",
+    f"{ROUTER}table.json.payload.empty.array.behavior": "optional_string",
 }
 _ROLES = {
     "id": "table.field.event.id",
@@ -154,44 +141,53 @@ def _slow(*arguments, **options):
 
 _CASES = {
     "worker defaults": Case({}, payload_type="jsonb"),
-    "strings, header aliases": Case(_converters("string", "string") | _placed("header")),
-    "expanded, tombstones": Case(_converters("json", "json") | _EXPAND | _TOMBSTONES),
+    "strings, header aliases": Case(converters("string", "string") | _placed("header")),
+    "expanded, tombstones": Case(converters("json", "json") | _EXPAND | _TOMBSTONES),
     "expanded in an envelope with schemas": Case(
-        _converters("schemas", "schemas") | _EXPAND | _KEEP | _placed("envelope"),
+        converters("schemas", "schemas") | _EXPAND | _KEEP | _placed("envelope"),
         key_type="bigint not null",
         # Debezium names a schema after the first aggregate type that it saw with it.
         aggregate_types=("Order",),
     ),
     "renamed columns, one topic": Case(
-        _converters("schemas", "schemas")
+        converters("schemas", "schemas")
         | _EXPAND
-        | {f"{_ROUTER}table.field.event.timestamp": "stamp"},
+        | {f"{ROUTER}table.field.event.timestamp": "stamp"},
         key_type="uuid",
         payload_type="json",
         renamed=True,
         topic="all",
     ),
     "bytes": Case(
-        _converters("json", "json")
+        converters("json", "json")
         | {"value.converter": "io.debezium.converters.BinaryDataConverter"}
         | _TOMBSTONES,
         key_type="integer not null",
         payload_type="bytea",
     ),
-    "strings, tombstones": _slow(_converters("string", "string") | _TOMBSTONES, "uuid not null"),
-    "JSON strings": _slow(_converters("json", "json"), topic="$1.events"),
-    "envelope, tombstones": _slow(_converters("json", "json") | _placed("envelope") | _TOMBSTONES),
+    "strings, tombstones": _slow(converters("string", "string") | _TOMBSTONES, "uuid not null"),
+    "JSON strings": _slow(converters("json", "json"), topic="$1.events"),
+    "envelope, tombstones": _slow(converters("json", "json") | _placed("envelope") | _TOMBSTONES),
     "expanded jsonb": _slow(
-        _converters("string", "json") | _EXPAND | _KEEP,
+        converters("string", "json") | _EXPAND | _KEEP,
         payload_type="jsonb",
     ),
-    "expanded structs as strings": _slow(_converters("string", "string") | _EXPAND),
-    "envelope as a string": _slow(_converters("string", "string") | _placed("envelope")),
+    "expanded structs as strings": _slow(converters("string", "string") | _EXPAND),
+    "envelope as a string": _slow(converters("string", "string") | _placed("envelope")),
     "bytes in base64": _slow({}, key_type="smallint", payload_type="bytea"),
+    "JSON headers": _slow(converters("json", "json", "json") | _placed("header")),
+    "JSON headers with schemas": _slow(converters(None, None, "schemas") | _placed("header")),
+    "a delegate for text": _slow(
+        {
+            "value.converter": "io.debezium.converters.BinaryDataConverter",
+            "value.converter.delegate.converter.type": JSON,
+            "value.converter.delegate.converter.type.schemas.enable": "false",
+        }
+    ),
     "CloudEvents headers": _slow(
-        _converters("string", "string")
+        converters("string", "string")
         | {
-            f"{_ROUTER}table.fields.additional.placement": "id:header:ce_id,type:header:ce_type,"
+            f"{ROUTER}table.fields.additional.placement": "id:header:ce_id,type:header:ce_type,"
             "note:header:content-type,zoned:header:ce_time,aggregatetype:header:ce_source,"
             "tenant:header:ce_subject"
         }
@@ -246,37 +242,6 @@ def _insert_rows(url, case):
     return ids
 
 
-def _import(folder, connector, case, servers, app):
-    (folder / "connector.json").write_text(json.dumps({"name": app, "config": connector}))
-    types = {
-        case.names["aggregateid"]: case.key_type,
-        case.names["payload"]: case.payload_type.replace("jsonb", "json"),
-    }
-    placed = re.split("[:,]", connector.get(f"{_ROUTER}table.fields.additional.placement", ""))
-    types |= {name: declared for name, (declared, _) in _EXTRA_COLUMNS.items() if name in placed}
-    bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
-    arguments = [f"--column={name}={declared}" for name, declared in types.items()]
-    arguments += ["--bootstrap-servers", servers, str(folder / "connector.json")]
-    bridge.config.write_text(bridge.call("import", "debezium", *arguments))
-    return bridge
-
-
-def _seen(reader, *, timestamps, placed=()):
-    """Return what a consumer sees: the records of each partition, without either tool's headers."""
-    own = ("__debezium.", "ce_", "bridge_", "content-type")
-    partitions = {}
-    for record in reader.read():
-        headers = [h for h in record.headers if h[0] in placed or not h[0].startswith(own)]
-        time = record.timestamp_ms if timestamps else None
-        records = partitions.setdefault((record.topic, record.partition), [])
-        records.append((record.key, record.value, headers, time))
-    return partitions
-
-
-def _ids(partitions):
-    return [dict(r[2])["id"].decode() for records in partitions.values() for r in records]
-
-
 @pytest.mark.parametrize("case", _CASES.values(), ids=_CASES)
 def test_records_are_equal(case, worker, kafka, database_url, app, tmp_path, monkeypatch):
     _compare(case, worker, kafka, database_url, app, tmp_path, monkeypatch)
@@ -307,41 +272,72 @@ def test_avro_records_are_equal(
 
 
 def _compare(case, worker, kafka, database_url, app, tmp_path, monkeypatch):
-    options = {
-        f"{_ROUTER}route.topic.replacement": f"{app}.{case.topic}",
-        "topic.creation.default.partitions": "7",
-        "topic.creation.default.replication.factor": "1",
-        **{_ROUTER + _ROLES[role]: name for role, name in case.names.items() if case.renamed},
-    }
-    connector = outbox_connector(database_url, options | case.options)
+    renamed = {ROUTER + _ROLES[role]: name for role, name in case.names.items() if case.renamed}
+    connector = outbox_connector(database_url, routing(app, case.topic) | renamed | case.options)
     monkeypatch.setenv("DB_PASSWORD", connector["database.password"])
-    timestamps = f"{_ROUTER}table.field.event.timestamp" in connector
     _create_table(database_url, case)
-    bridge = _import(tmp_path, connector, case, kafka.bootstrap_servers, app)
+    comparison = Comparison(worker, kafka.bootstrap_servers, app, connector, tmp_path)
+    bridge = comparison.imported()
     bridge.call("init")
+    ids = []
 
-    reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
-    worker.start_connector(app, connector)
-    try:
+    def write():
         worker.wait_until_streaming(app, database_url)
-        ids = _insert_rows(database_url, case)
+        ids.extend(_insert_rows(database_url, case))
+        return len(ids)
 
-        def has_last_row():
-            worker.require_healthy(app)
-            return ids[-1] in _ids(_seen(reader, timestamps=False))
-
-        wait_until(has_last_row, 120, "Debezium publishes the last row")
-    finally:
-        worker.stop_connector(app)
-    placed = re.split("[:,]", connector.get(f"{_ROUTER}table.fields.additional.placement", ""))
-    expected = _seen(reader, timestamps=timestamps, placed=placed)
-    for topic in {topic for topic, _ in expected}:
-        Administrator(kafka.bootstrap_servers).delete_topic(topic)
-
-    bridge.call("relay", "--until-caught-up")
-    reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
-    actual = _seen(reader, timestamps=timestamps, placed=placed)
+    expected = comparison.of_connector(write)
+    actual = comparison.of_relay(bridge)
 
     assert actual == expected
-    assert sorted(_ids(actual)) == sorted(ids)
+    headers = [dict(r[2])["id"].decode() for records in actual.values() for r in records]
+    assert sorted(re.findall("[0-9a-f-]{36}", " ".join(headers))) == sorted(ids)
     assert bridge.verify()["rows"] == len(ids)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "arguments", "as_object"),
+    [
+        ({}, ["--column=payload=text"], False),
+        ({}, ["--column=payload=json"], True),
+        (_EXPAND, [], True),
+    ],
+    ids=["strings", "objects", "expanded"],
+)
+def test_records_of_logical_messages_are_equal(
+    options, arguments, as_object, worker, kafka, database_url, app, tmp_path, monkeypatch
+):
+    messages = {
+        "transforms": "decode,outbox",
+        "transforms.decode.type": "io.debezium.connector.postgresql.transforms."
+        "DecodeLogicalDecodingMessageContent",
+        "message.prefix.include.list": "shop",
+        "publication.autocreate.mode": "all_tables",
+        f"{ROUTER}table.fields.additional.placement": "type:header:eventType",
+    }
+    options = routing(app) | converters("schemas", "json") | messages | options
+    connector = outbox_connector(database_url, options)
+    del connector["table.include.list"]
+    monkeypatch.setenv("DB_PASSWORD", connector["database.password"])
+    comparison = Comparison(worker, kafka.bootstrap_servers, app, connector, tmp_path)
+    bridge = comparison.imported(*arguments)
+    bridge.call("init")
+
+    def write():
+        worker.wait_until_streaming(app, database_url)
+        with psycopg.connect(database_url) as connection:
+            for n, (key, text) in enumerate(zip(filter(None, _KEYS), _DOCUMENTS, strict=False)):
+                event = {
+                    "id": f"e{n}",
+                    "aggregatetype": "Order",
+                    "aggregateid": key,
+                    "type": "Paid",
+                }
+                payload = text if as_object else json.dumps(text)
+                content = f'{json.dumps(event)[:-1]}, "payload": {payload}}}'
+                connection.execute("SELECT pg_logical_emit_message(true, 'shop', %s)", [content])
+        return n + 1
+
+    expected = comparison.of_connector(write)
+    assert comparison.of_relay(bridge) == expected

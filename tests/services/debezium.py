@@ -25,6 +25,7 @@ from tests.waiting import wait_until
 __all__ = [
     "AVRO_CONVERTER_PLUGIN",
     "MARIADB_PLUGIN",
+    "MYSQL_PLUGIN",
     "POSTGRES_PLUGIN",
     "ConnectWorker",
     "connect_worker",
@@ -36,7 +37,8 @@ __all__ = [
 AVRO_CONVERTER_PLUGIN = ServerJars("avro-converter")
 POSTGRES_PLUGIN = ServerJars("debezium")
 MARIADB_PLUGIN = ServerJars("debezium-mariadb")
-"""Only the benchmark uses it, so tests do not fetch its jars."""
+MYSQL_PLUGIN = ServerJars("debezium-mysql")
+"""Only slow tests and the benchmark use these two."""
 
 _LIMIT_S = 120.0
 _HEAP = ("-Xms128m", "-Xmx768m", "-XX:+UseSerialGC")

@@ -1,7 +1,7 @@
 """Records as Debezium's outbox event router writes them."""
 
 import json
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
@@ -36,11 +36,16 @@ _BLANK: Final = bytes(range(0x21))  # what Java's String.trim removes
 
 
 class PlacedColumn(NamedTuple):
-    """A column that is published as a header or as a field of the envelope, under `name`."""
+    """A column that is published as a header or as a field of the envelope, under `name`.
+
+    Attributes:
+        converter: writes the header.
+    """
 
     column: str
     name: str
     type: ColumnType
+    converter: Converter = "string"
 
 
 @dataclass(kw_only=True)
@@ -73,7 +78,8 @@ class DebeziumFormat:
         self._avro_key = self._avro(self.key_converter, "key")
         self._avro_value = avro = self._avro(self.value_converter, "value")
         writes_json = self.value_converter in ("json", "json-schemas")
-        self._unchanged = not (writes_json or avro or self.expander or self.envelope)
+        reprints = self.payload_type.name == "mysql-json"
+        self._unchanged = not (writes_json or avro or self.expander or self.envelope or reprints)
         names = [placed.name for placed in self.headers]
         self._added: list[Header] = []
         if avro and "content-type" not in names:
@@ -155,14 +161,17 @@ class DebeziumFormat:
         except UnicodeDecodeError:
             why = "its payload is not UTF-8; for bytes, set records.debezium.payload_type: bytea"
             raise UnencodableError(why) from None
-        return (self.expander and self.expander.expand(text)) or (self.payload_type.schema, text)
+        expanded = self.expander and self.expander.expand(text)
+        return expanded or (self.payload_type.schema, self.payload_type.value(text))
 
 
 def _header(placed: PlacedColumn, columns: Mapping[str, str]) -> Header:
     value = _column(placed, columns)
+    if placed.converter != "string":
+        return placed.name, (convert(placed.converter, placed.type.schema, value) or b"").decode()
     if value is None:
         return placed.name, None
-    text = java_string(value)
+    text = b64encode(value).decode() if isinstance(value, bytes) else java_string(value)
     return placed.name, text.encode() if "\0" in text else text  # see `encode_nul_values`
 
 

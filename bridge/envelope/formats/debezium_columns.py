@@ -1,23 +1,34 @@
 """The schema and value that Debezium gives a column. Journals deliver all columns as strings."""
 
+import re
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Final
+from uuid import UUID
 
 from bridge.envelope.formats.debezium_converters import ConnectSchema, ConnectValue
 
 __all__ = ["COLUMN_TYPES", "KEY_TYPES", "NOT_NULL", "PAYLOAD_TYPES", "ColumnType"]
 
 NOT_NULL: Final = " not null"
-KEY_TYPES: Final = ("text", "uuid", "smallint", "integer", "bigint")
-PAYLOAD_TYPES: Final = ("json", "text", "bytea")
-COLUMN_TYPES: Final = (*KEY_TYPES, "json", "boolean", "timestamp", "timestamp(3)", "timestamptz")
+KEY_TYPES: Final = ("text", "uuid", "smallint", "integer", "bigint", "binary(16)")
+PAYLOAD_TYPES: Final = ("json", "mysql-json", "text", "bytea")
+COLUMN_TYPES: Final = (
+    *KEY_TYPES,
+    *("json", "mysql-json", "boolean", "timestamp", "timestamp(3)", "timestamptz"),
+)
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_JSON_TOKEN: Final = re.compile(r'("(?:[^"\\]++|\\.)*+")| ')
 
 
 def _boolean(text: str) -> bool:
     return ("false", "true", "0", "1").index(text) % 2 == 1
+
+
+def _compact(text: str) -> str:
+    """Print MySQL's JSON as Debezium does when it reads the binary log."""
+    return _JSON_TOKEN.sub(lambda found: found[1] or "", text)
 
 
 def _instant(text: str) -> datetime:
@@ -37,6 +48,8 @@ _TYPES: Final[Mapping[str, tuple[str, str | None, Callable[[str], ConnectValue]]
     "text": ("string", None, str),
     "uuid": ("string", "io.debezium.data.Uuid", str),
     "json": ("string", "io.debezium.data.Json", str),
+    "mysql-json": ("string", "io.debezium.data.Json", _compact),
+    "binary(16)": ("bytes", None, lambda text: UUID(text).bytes),
     "bytea": ("bytes", None, str.encode),
     "smallint": ("int16", None, int),
     "integer": ("int32", None, int),

@@ -1,125 +1,112 @@
-"""Translate the options of the outbox router and of the converters."""
+"""Translate the options of the outbox router."""
 
 import re
-from collections.abc import Mapping
 from typing import Any, Final
 
+from bridge.envelope.formats.debezium_columns import (
+    COLUMN_TYPES,
+    KEY_TYPES,
+    NOT_NULL,
+    PAYLOAD_TYPES,
+)
 from bridge.errors import ConfigError
+from bridge.layouts.references import MESSAGE, written
+from bridge.ops.debezium_import.columns import ColumnTypes
 from bridge.ops.debezium_import.connector import Connector
-from bridge.ops.debezium_import.database import OutboxTable
+from bridge.ops.debezium_import.converters import Converters
+from bridge.ops.debezium_import.database import Outbox
+from bridge.ops.debezium_import.transforms import Transforms
 
-__all__ = ["RouterTranslation", "router_prefix"]
+__all__ = ["RouterTranslation"]
 
-_ROUTER: Final = "io.debezium.transforms.outbox.EventRouter"
-_BINARY_CONVERTERS: Final = ("BinaryDataConverter", "ByteArrayConverter", "ByteBufferConverter")
-
-
-def router_prefix(connector: Connector) -> str:
-    """Return the prefix of the outbox router's options, such as ``transforms.outbox.``."""
-    prefixes = [f"transforms.{name}." for name in connector.listed("transforms")]
-    routers = [prefix for prefix in prefixes if connector.get(f"{prefix}type") == _ROUTER]
-    if len(routers) != 1:
-        raise ConfigError(
-            f"connector: transforms has {len(routers)} outbox event routers",
-            f"import a connector with one transform of type {_ROUTER}",
-        )
-    for other in prefixes:
-        if other not in routers:
-            connector.reject(f"{other}type", "records are published without this transform")
-    return routers[0]
+_WITH_SCHEMAS: Final = ("json-schemas", "avro", "apicurio-avro")
+_BINARY: Final = ("bytea", "binary(16)")
+_TIMES: Final = ("timestamp", "timestamp(3)")
+_UNADJUSTED: Final = {"avro": r"[A-Za-z_]\w*", "avro_unicode": "[A-Za-z][A-Za-z0-9]*"}
+"""``schema.name.adjustment.mode`` → the parts of a name that it leaves as they are."""
 
 
 class RouterTranslation:
     """The sections that describe an outbox router's records.
 
-    Args:
-        router: the prefix of the router's options.
-        types: column → SQL type, as far as the user has given them.
-
     Attributes:
-        columns, records, schema_registry: the sections of those names.
+        columns, records: the sections of those names.
     """
 
     def __init__(
-        self, connector: Connector, router: str, table: OutboxTable, types: Mapping[str, str]
+        self,
+        connector: Connector,
+        transforms: Transforms,
+        outbox: Outbox,
+        types: ColumnTypes,
+        converters: Converters,
     ) -> None:
-        self._connector, self._router, self._types = connector, router, types
-        self._assumed: dict[str, str] = {}
-        self._id = self._option("table.field.event.id", "id")
-        self.schema_registry: dict[str, Any] = {}
-        self._placed: dict[str, None] = {}
-        self.columns: dict[str, Any] = {
-            "persistence_id": self._option("table.field.event.key", "aggregateid"),
-            "tags_column": self._option("route.by.field", "aggregatetype"),
-            "event_type": self._option("table.field.event.type", "type"),
-            "payload": self._option("table.field.event.payload", "payload"),
-            "event_id": self._id,
-        }
-        settings = self._converters() | self._payload_options() | self._placements()
-        if "envelope" in settings and settings["value_converter"].endswith(("schemas", "avro")):
-            prefix = connector.get("topic.prefix")
-            settings["schema_name"] = f"{prefix}.{table.namespace}.{table.table}"
-        self.columns["headers"] = list({self._id: None} | self._placed)
-        if timestamp := self._option("table.field.event.timestamp"):
-            self.columns["timestamp"] = timestamp
-        self.records = {
-            "format": "debezium",
-            "timestamp": "event" if timestamp else "publish",
-            "debezium": settings,
-        }
-        self._report_types()
+        self._connector, self._router, self._outbox = connector, transforms.router, outbox
+        self._types, self._converters, self._decoder = types, converters, transforms.decoder
+        self._is_version_1 = (
+            connector.first("topic.prefix", "database.server.name") != "topic.prefix"
+        )
+        former_key = self._option("table.field.event.payload.id") if self._is_version_1 else ""
+        self._key = self._column("table.field.event.key", former_key or "aggregateid")
+        self._tag = self._column("route.by.field", "aggregatetype")
+        self._payload = self._column("table.field.event.payload", "payload")
+        self._id = self._column("table.field.event.id", "id")
+        self._type = self._option("table.field.event.type", "type")
+        self._time = self._column("table.field.event.timestamp", "")
+        self._placed = self._placements()
+        self._used: dict[str, str] = {}
+        settings = self._payload_options() | self._placed_columns()
+        settings = self._key_settings() | self._value_settings(settings) | settings
+        settings |= self._header_settings()
+        self._check_types()
+        self._check_options(settings)
+        self.columns = self._columns(settings)
+        timestamp = "event" if self._time else "publish"
+        self.records = {"format": "debezium", "timestamp": timestamp, "debezium": settings}
+        types.report({self._id, self._key, self._payload, *self._others})
+
+    @property
+    def _others(self) -> list[str]:
+        return list(dict.fromkeys(column for _, column, _ in self._placed))
+
+    def _in(self, placement: str) -> list[str]:
+        return [column for where, column, _ in self._placed if where == placement]
 
     def _option(self, name: str, default: str = "") -> str:
         return self._connector.get(self._router + name, default)
 
-    def _type(self, column: str, usual: str) -> str:
-        return self._types.get(column) or self._assumed.setdefault(column, usual)
+    def _column(self, option: str, default: str) -> str:
+        name = self._option(option, default)
+        if name and self._types.lacks(name):
+            what = f"{self._outbox} has no column {name}, so the connector fails too"
+            self._connector.reject(self._router + option, what)
+        return name
 
-    def _converters(self) -> dict[str, Any]:
-        key, value = self._converter("key.converter"), self._converter("value.converter")
-        settings = {"key_converter": key, "value_converter": value}
-        if key != "string":
-            settings["key_type"] = self._type(self.columns["persistence_id"], "text not null")
-        payload = self.columns["payload"]
-        if value != "string" or payload in self._types:
-            settings["payload_type"] = self._type(payload, "bytea" if value == "bytes" else "json")
-            if settings["payload_type"].startswith("bytea"):
-                self.columns["payload_format"] = "bytes"
-        headers = self._connector.get("header.converter", "SimpleHeaderConverter")
-        if not headers.endswith(("SimpleHeaderConverter", "StringConverter")):
-            self._connector.reject("header.converter", "headers are plain strings")
-        return settings
+    def _type_of(self, column: str, usual: str, allowed: tuple[str, ...]) -> str:
+        if self._outbox.message_prefix:  # no member of a message is required
+            usual = usual.removesuffix(NOT_NULL).replace("uuid", "text")
+        found = self._types.of(column, usual, allowed)
+        self._used[column] = found.removesuffix(NOT_NULL)
+        return found
 
-    def _converter(self, option: str) -> str:
-        key = f"records.debezium.{option.replace('.', '_')}"
-        name = self._connector.get(option).rpartition(".")[2]
-        if name == "StringConverter":
-            return "string"
-        if name == "JsonConverter":
-            schemas = self._connector.flag(f"{option}.schemas.enable", default=True)
-            return "json-schemas" if schemas else "json"
-        if name == "AvroConverter":
-            return self._avro(option)
-        if name in _BINARY_CONVERTERS and option == "value.converter":
-            return "bytes"
-        if name:
-            self._connector.reject(option, f"consumers get other bytes: {key} is string")
-            return "string"
-        # Kafka Connect ignores a connector's converter settings unless it names the converter too.
-        if self._connector.has(ignored := f"{option}.schemas.enable"):
-            self._connector.reject(ignored, f"Kafka Connect ignores it without {option}")
-        self._connector.assumptions.append(
-            f"The worker's {option} is JsonConverter with schemas ({key})."
-        )
-        return "json-schemas"
-
-    def _avro(self, option: str) -> str:
-        if self._connector.get(option).startswith("io.apicurio."):
-            url = self._connector.get(f"{option}.apicurio.registry.url")
-            self.schema_registry = {"url": re.sub(r"/registry/v\d/?$", "/ccompat/v7", url)}
-            return "apicurio-avro"
-        self.schema_registry = {"url": self._connector.get(f"{option}.schema.registry.url")}
-        return "avro"
+    def _placements(self) -> list[tuple[str, str, list[str]]]:
+        """Return the placement, the column and any alias of each additional field."""
+        option = f"{self._router}table.fields.additional.placement"
+        skips_missing = self._option("table.field.additional.missing").lower() == "ignore"
+        found = []
+        for item in self._connector.listed(option):
+            column, *rest = (part.strip() for part in item.split(":"))
+            placement = rest[0].lower() if len(rest) in (1, 2) else None
+            if placement not in ("header", "envelope", "partition"):
+                what = f"connector: {self._connector.named(option)} is invalid"
+                raise ConfigError(what, "list COLUMN:PLACEMENT[:ALIAS] items")
+            if placement == "partition":
+                self._connector.reject(option, "placement partition: the key selects the partition")
+            elif not self._types.lacks(column):
+                found.append((placement, column, rest[1:]))
+            elif not skips_missing or placement == "envelope":
+                self._connector.reject(option, f"{self._outbox} has no column {column}")
+        return found
 
     def _payload_options(self) -> dict[str, Any]:
         connector, router = self._connector, self._router
@@ -131,48 +118,154 @@ class RouterTranslation:
                 ("empty.array.behavior", "optional_string"),
             )
         )
+        keep_nulls, keep_arrays = expand and nulls != "ignore", expand and arrays != "ignore"
+        if self._outbox.message_prefix:
+            # The decoder expands a payload that is an object, before the router sees it.
+            decoded_nulls = connector.flag(f"{self._decoder}fields.null.include")
+            is_same = expand and (keep_nulls, keep_arrays) == (decoded_nulls, False)
+            if not (is_same or self._types.knows(self._payload)):
+                self._types.reject(
+                    self._payload,
+                    "a message's payload may be a string or an object: "
+                    f"pass --column {self._payload}=text, or {self._payload}=json",
+                )
+            elif not is_same and self._types.of(self._payload, "", PAYLOAD_TYPES) == "json":
+                expand, keep_nulls, keep_arrays = True, decoded_nulls, False
         flags = {
             "expand_json": expand,
-            "keep_nulls": expand and nulls != "ignore",
-            "keep_empty_arrays": expand and arrays != "ignore",
+            "keep_nulls": keep_nulls,
+            "keep_empty_arrays": keep_arrays,
             "tombstones": connector.flag(f"{router}route.tombstone.on.empty.payload"),
         }
         return {key: True for key, enabled in flags.items() if enabled}
 
-    def _placements(self) -> dict[str, Any]:
-        option = f"{self._router}table.fields.additional.placement"
+    def _placed_columns(self) -> dict[str, Any]:
         settings: dict[str, Any] = {} if self._id == "id" else {"id_column": self._id}
-        for item in self._connector.listed(option):
-            column, *rest = (part.strip() for part in item.split(":"))
-            placement = rest[0].lower() if len(rest) in (1, 2) else None
-            if placement == "partition":
-                self._connector.reject(option, "placement partition: the key selects the partition")
-            elif placement in ("header", "envelope"):
-                key = "headers" if placement == "header" else "envelope"
-                settings.setdefault(key, []).append(":".join([column, *rest[1:]]))
-                self._placed[column] = None
-            else:
-                raise ConfigError(
-                    f"connector: {option} is invalid", "list COLUMN:PLACEMENT[:ALIAS] items"
-                )
-        if self._placed:
-            # The types in the table that Debezium's documentation proposes.
-            roles = ("persistence_id", "tags_column", "event_type")
-            usual = {self.columns[role]: "text not null" for role in roles}
-            usual[self._id] = "uuid not null"
-            settings["column_types"] = {
-                column: self._type(column, usual.get(column, "text")) for column in self._placed
-            }
+        for placement, column, alias in self._placed:
+            key = "headers" if placement == "header" else "envelope"
+            settings.setdefault(key, []).append(":".join([column, *alias]))
+        # The types in the table that Debezium's documentation proposes.
+        usual = dict.fromkeys((self._key, self._tag, self._type), "text not null")
+        usual[self._id] = "uuid not null"
+        typed = self._others + ([self._id] if self._types.knows(self._id) else [])
+        types = {name: self._type_of(name, usual.get(name, "text"), COLUMN_TYPES) for name in typed}
+        return settings | ({"column_types": types} if types else {})
+
+    def _key_settings(self) -> dict[str, Any]:
+        key_type = None
+        if self._types.knows(self._key):
+            key_type = self._type_of(self._key, "text not null", KEY_TYPES)
+        converter = self._converters.of("key", binary=self._used.get(self._key) in _BINARY)
+        if converter == "string":
+            return {"key_converter": converter}
+        self._check_schemas("key", converter, [self._key])
+        key_type = key_type or self._type_of(self._key, "text not null", KEY_TYPES)
+        return {"key_converter": converter, "key_type": key_type}
+
+    def _value_settings(self, router: dict[str, Any]) -> dict[str, Any]:
+        expand, envelope = "expand_json" in router, "envelope" in router
+        usual = "bytea" if self._converters.takes_bytes() and not expand else "json"
+        usual = "text" if self._outbox.message_prefix else usual
+        known = self._types.knows(self._payload)
+        declared = self._type_of(self._payload, usual, PAYLOAD_TYPES) if known else usual
+        binary = declared.startswith("bytea")
+        structured = envelope or (expand and not binary)
+        converter = self._converters.of(
+            "value", binary=binary and not envelope, structured=structured
+        )
+        settings = {"value_converter": converter}
+        if known or converter != "string":
+            settings["payload_type"] = self._type_of(self._payload, usual, PAYLOAD_TYPES)
+        plain = [] if expand and not binary else [self._payload]
+        self._check_schemas("value", converter, plain + self._in("envelope"))
+        if converter in _WITH_SCHEMAS and structured and self._outbox.message_prefix:
+            what = "bridge names the schemas of a message's structures differently"
+            self._connector.reject("value.converter", what)
+        if converter in _WITH_SCHEMAS and envelope:
+            settings["schema_name"] = self._schema_name()
         return settings
 
-    def _report_types(self) -> None:
-        used = {self._id, self.columns["persistence_id"], self.columns["payload"], *self._placed}
-        if unused := sorted(self._types.keys() - used):
-            raise ConfigError(
-                f"--column names {', '.join(unused)}, which the router does not publish",
-                f"choose from {', '.join(sorted(used))}",
+    def _header_settings(self) -> dict[str, Any]:
+        columns = [self._id, *self._in("header")]
+        binary = any(self._used.get(column) in _BINARY for column in columns)
+        converter = self._converters.of("header", binary=binary)
+        self._check_schemas("header", converter, columns)
+        if converter == "string":
+            return {}
+        # JSON shows the id's type.
+        placed = self._placed_columns().get("column_types", {})
+        id_type = {self._id: self._type_of(self._id, "uuid not null", COLUMN_TYPES)}
+        return {"header_converter": converter, "column_types": placed | id_type}
+
+    def _schema_name(self) -> str:
+        connector, option = self._connector, "schema.name.adjustment.mode"
+        prefix = connector.get(connector.first("topic.prefix", "database.server.name"))
+        name = f"{prefix}.{self._outbox}"
+        mode = connector.get(option, "avro" if self._is_version_1 else "none").lower()
+        unadjusted = _UNADJUSTED.get(mode, ".*")
+        if "*" in name:
+            what = "the envelope's schema is named after each table; bridge has one schema_name"
+            connector.reject(connector.first("table.include.list", "table.whitelist"), what)
+        elif mode == "avro":
+            name = ".".join(re.sub(r"[^A-Za-z0-9_]|^(?=\d)", "_", one) for one in name.split("."))
+        elif not all(re.fullmatch(unadjusted, part) for part in name.split(".")):
+            connector.reject(option, "set records.debezium.schema_name to the adjusted name")
+        return name
+
+    def _check_schemas(self, part: str, converter: str, columns: list[str]) -> None:
+        """Reject what changes the schemas of columns, if a converter is known to publish them."""
+        if converter in _WITH_SCHEMAS and part not in self._converters.assumed:
+            for column in columns:
+                self._types.check_schema(column)
+            for option in self._connector.unread("*.propagate.source.type") if columns else ():
+                self._connector.reject(option, "bridge's schemas have no parameters")
+
+    def _check_types(self) -> None:
+        """Reject options that change the types of the columns that are published."""
+        connector, used = self._connector, set(self._used.values())
+        if self._time and self._types.knows(self._time):
+            before = f"column:{self._time}" in connector.obstacles
+            found = self._types.of(self._time, "", COLUMN_TYPES).removesuffix(NOT_NULL)
+            if found not in _TIMES and not before:
+                what = "the router fails on a timestamp that is not a timestamp without time zone"
+                self._types.reject(self._time, what)
+        if used & {*_TIMES, "timestamptz"}:
+            adaptive = ("adaptive", "adaptive_time_microseconds")
+            connector.reject_unless("time.precision.mode", adaptive, "bridge's mode is adaptive")
+        if used & set(_BINARY):
+            connector.reject_unless("binary.handling.mode", ("bytes",), "bridge's mode is bytes")
+        if "bigint" in used:
+            connector.reject_unless("bigint.unsigned.handling.mode", ("long",), "bridge's is long")
+
+    def _check_options(self, settings: dict[str, Any]) -> None:
+        connector, router = self._connector, self._router
+        if "envelope" in settings:
+            version = f"{router}table.field.event.schema.version"
+            connector.reject_unless(version, (), "the envelope's schema has no version")
+        if "expand_json" in settings:
+            names = f"{router}field.name.adjustment.mode"
+            connector.reject_unless(names, ("none",), "bridge keeps the names of members")
+        if connector.ignore(f"{router}tracing.*"):
+            what = "The worker has no OpenTelemetry agent, which would add trace headers."
+            connector.assumptions.append(what)
+        connector.ignore(f"{router}*")  # the router has no further option that changes records
+
+    def _columns(self, settings: dict[str, Any]) -> dict[str, Any]:
+        def source(name: str) -> str:
+            return written(MESSAGE, [name]) if self._outbox.message_prefix else name
+
+        if not self._types.knows(self._type) and not self._types.lacks(self._type):
+            self._connector.assumptions.append(
+                f"There is a column {self._type}, for ce_type; else set columns.event_type: false."
             )
-        self._connector.assumptions += [
-            f"Column {column} is {assumed}; else pass --column '{column}=TYPE'."
-            for column, assumed in self._assumed.items()
-        ]
+        columns: dict[str, Any] = {
+            "persistence_id": source(self._key),
+            "tags_column": source(self._tag),
+            "event_type": not self._types.lacks(self._type) and source(self._type),
+            "payload": source(self._payload),
+            "event_id": source(self._id),
+            "headers": list(map(source, dict.fromkeys([self._id, *self._others]))),
+        }
+        if settings.get("payload_type", "").startswith("bytea"):
+            columns["payload_format"] = "bytes"
+        return columns | ({"timestamp": source(self._time)} if self._time else {})

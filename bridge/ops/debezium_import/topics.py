@@ -21,8 +21,9 @@ _USE_MAP: Final = "list the topic of each aggregate type in topics.map"
 def topics_section(connector: Connector, router: str) -> dict[str, Any]:
     """Return the section `topics`. `router` is the prefix of the outbox router's options."""
     section = _routing(connector, router)
-    for option in connector.unread:
-        if option.startswith(_CREATION) and not is_secret_name(option):
+    connector.ignore(f"{_CREATION}include", f"{_CREATION}exclude")  # as Kafka Connect does
+    for option in connector.unread(f"{_CREATION}*"):
+        if not is_secret_name(option):
             setting, value = option.removeprefix(_CREATION), connector.get(option)
             if setting in _COUNTS:
                 count = int(value) if re.fullmatch(r"-?[0-9]{1,9}", value) else value
@@ -46,7 +47,7 @@ def _routing(connector: Connector, router: str) -> dict[str, Any]:
     name = connector.get(replacement, "outbox.event.${routedByValue}")
     whole = _WHOLE_VALUE.fullmatch(connector.get(regex, "(?<routedByValue>.*)"))
     if whole is None:
-        connector.reject(regex, _USE_MAP)
+        connector.reject(regex, f"bridge has no regular expressions for topics; {_USE_MAP}")
         return {}
     for reference in (f"${{{whole[1]}}}", "$1", "$0"):
         name = name.replace(reference, "{tag}")

@@ -1,114 +1,104 @@
-"""Assemble the configuration, and a report of what was left out or assumed."""
+"""Assemble the configuration and its report, or refuse a connector whose records would change."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import Any, Final
+from functools import cache, partial
+from typing import Any, Final, NamedTuple
 
+from bridge.config.env_source import read_environment
 from bridge.config.variables import expand, referenced
-from bridge.errors import ConfigError
+from bridge.errors import BridgeError, ConfigError
+from bridge.kafka.consume.ranges import LogRecord
 from bridge.ops.config_text import app_name, commented_yaml, masked_controls, validated
+from bridge.ops.debezium_import.catalog import read_columns
+from bridge.ops.debezium_import.columns import ColumnTypes
 from bridge.ops.debezium_import.connector import Connector
-from bridge.ops.debezium_import.database import outbox_table
-from bridge.ops.debezium_import.records import RouterTranslation, router_prefix
+from bridge.ops.debezium_import.converters import Converters
+from bridge.ops.debezium_import.database import Outbox, locate_outbox, scheme_of
+from bridge.ops.debezium_import.options import judge_remaining
+from bridge.ops.debezium_import.records import RouterTranslation
+from bridge.ops.debezium_import.samples import recent_records
 from bridge.ops.debezium_import.topics import topics_section
+from bridge.ops.debezium_import.transforms import Transforms
+from bridge.redact import redact
 
-__all__ = ["Translation", "translate"]
+__all__ = ["Arguments", "Translation", "translate"]
 
-_NOT_NEEDED: Final = (
-    "database.include.list",
-    "database.server.id",
-    "database.server.name",
-    "errors.log.*",
-    "errors.max.retries",
-    "errors.retry.*",
-    "exactly.once.support",
-    "extended.headers.enabled",
-    "heartbeat.*",
-    "include.schema.changes",
-    "max.batch.size",
-    "max.queue.*",
-    "offset.*",
-    "plugin.name",
-    "poll.interval.ms",
-    "publication.*",
-    "schema.history.internal*",
-    "schema.include.list",
-    "slot.*",
-    "statistics.metrics.enabled",
-    "status.update.interval.ms",
-    "tasks.max",
-    "tombstones.on.delete",
-    "topic.creation.enable",
-    "topic.prefix",
-)
-"""Options that run the connector, and do not change the records of events."""
-
-_DIFFERENCES: Final = {
-    "errors.tolerance": "events that cannot be published are parked, never skipped",
-    "producer.override.*": "set librdkafka's counterpart in kafka.properties",
-    "snapshot.mode": "rows that are in the table are published, unless the journal has start: now",
-    "topic.creation.*": "all new topics get the same settings",
-    "transforms.*.table.field.event.schema.version": "the envelope's schema has no version",
-    "transforms.*.table.field.additional.missing": "every listed column must exist",
-    "transforms.*.table.op.invalid.behavior": "updates of outbox rows are ignored",
-}
 _BROKER_OPTIONS: Final = (
     "producer.override.bootstrap.servers",
     "schema.history.internal.kafka.bootstrap.servers",
+    "database.history.kafka.bootstrap.servers",
 )
 _LOCAL_BROKER: Final = "localhost:9092"
+_NOT_NEEDED: Final = "Not needed"
 
 
 @dataclass(frozen=True, slots=True)
-class Translation:
-    """A translated connector.
+class Arguments:
+    """What the connector does not say: the command's options of these names, and its variables."""
 
-    Attributes:
-        yaml: a configuration file that begins with the report, as comments.
-        unsupported: the names of the options that have no equivalent.
-        assumptions: how many assumptions the report lists.
-    """
+    app: str | None
+    bootstrap_servers: str | None
+    database_url: str | None
+    offline: bool
+    table: str | None
+    column_types: Mapping[str, str]
+    accept: Sequence[str]
+    environ: Mapping[str, str]
+
+    @property
+    def connects(self) -> bool:
+        """The database and the topics are to be read."""
+        return bool(self.bootstrap_servers) and not self.offline
+
+
+class Translation(NamedTuple):
+    """A configuration file that begins with a report, and the report's lines for the operator."""
 
     yaml: str
-    unsupported: list[str]
-    assumptions: int
+    notes: list[str]
 
 
-def translate(
-    connector: Connector,
-    *,
-    app: str | None,
-    bootstrap_servers: str | None,
-    table: str | None,
-    column_types: Mapping[str, str],
-) -> Translation:
-    """Return the equivalent configuration. The arguments add what the connector does not say.
+def translate(connector: Connector, given: Arguments) -> Translation:
+    """Return the equivalent configuration.
 
     Raises:
-        ConfigError: it is no outbox connector of a supported database, or an option is invalid.
+        ConfigError: it is no outbox connector of a supported database, an option is invalid, or
+            consumers would get other records and `given` does not accept that.
     """
-    outbox = outbox_table(connector, table)
-    router = router_prefix(connector)
-    records = RouterTranslation(connector, router, outbox, column_types)
-    config = {
-        "app": app or app_name(connector.get("name")),
-        "kafka": {"bootstrap_servers": _brokers(connector, bootstrap_servers)},
-        "journals": {"outbox": outbox.journal_keys | {"columns": records.columns}},
-        "topics": topics_section(connector, router),
-        "records": records.records,
-    } | ({"schema_registry": records.schema_registry} if records.schema_registry else {})
-    _validate(config, outbox.url)
-    if connector.get("snapshot.mode", "initial").lower() != "initial":
-        connector.reject("snapshot.mode", _DIFFERENCES["snapshot.mode"])
-    for option in connector.unread:
-        if not any(fnmatchcase(option, glob) for glob in _NOT_NEEDED):
-            known = (text for glob, text in _DIFFERENCES.items() if fnmatchcase(option, glob))
-            connector.reject(option, next(known, ""))
-    names = [masked_controls(option) for option in sorted(connector.unsupported)]
-    return Translation(
-        commented_yaml(_report(connector), config), names, len(connector.assumptions)
-    )
+    scheme_of(connector)
+    transforms = Transforms(connector)
+    outbox = locate_outbox(connector, given.table, decodes_messages=bool(transforms.decoder))
+    config: dict[str, Any] = {
+        "app": given.app or app_name(connector.raw("name")),
+        "kafka": {"bootstrap_servers": _brokers(connector, given.bootstrap_servers)},
+        "journals": {"outbox": {"url": "postgresql://db/db", "layout": "debezium-outbox"}},
+        "topics": topics_section(connector, transforms.router),
+    }
+    _validate(config)  # before its Kafka settings are used
+    catalog = None
+    if (given.connects or given.database_url) and not outbox.message_prefix:
+        outbox, catalog = read_columns(connector, outbox, given.database_url, given.environ)
+    converters = Converters(connector, cache(partial(_records, connector, config, given)))
+    types = ColumnTypes(connector, given.column_types, catalog)
+    router = RouterTranslation(connector, transforms, outbox, types, converters)
+    transforms.check(str(outbox))
+    judge_remaining(connector)
+    _refuse_obstacles(connector, given.accept)
+    config["journals"] = {"outbox": outbox.journal_keys | {"columns": router.columns}}
+    config["records"] = router.records
+    if converters.schema_registry:
+        config["schema_registry"] = converters.schema_registry
+    _validate(config)
+    report = _report(connector, outbox)
+    notes = [
+        masked_controls(line)
+        for title, items in report.items()
+        if items and title != _NOT_NEEDED
+        for line in (f"{title}:", *(f"  {item}" for item in items))
+    ]
+    return Translation(commented_yaml(report, config), notes)
 
 
 def _brokers(connector: Connector, given: str | None) -> str:
@@ -119,12 +109,46 @@ def _brokers(connector: Connector, given: str | None) -> str:
     return found or _LOCAL_BROKER
 
 
-def _validate(config: dict[str, Any], url: str) -> None:
-    # "1" is valid in every part of a URL.
-    expanded = expand(url, dict.fromkeys(referenced(url), "1"))
-    journal = config["journals"]["outbox"] | {"url": expanded}
+def _records(connector: Connector, config: dict[str, Any], given: Arguments) -> list[LogRecord]:
+    """Return recent records of the connector, or say why there are none."""
+    if not given.connects:
+        return []
+    login: Any = read_environment(given.environ, ()).values.get("kafka", {})
+    prefix = None if connector.from_provider("topic.prefix") else connector.get("topic.prefix")
     try:
-        validated(config | {"journals": {"outbox": journal}})
+        found = recent_records(validated(config | {"kafka": login | config["kafka"]}), prefix)
+    except BridgeError as error:
+        connector.assumptions.append(f"The topics were not read: {redact(error.what)}")
+        return []
+    if not found:
+        connector.assumptions.append("The topics have no recent record of the connector.")
+    return found
+
+
+def _refuse_obstacles(connector: Connector, accepted: Sequence[str]) -> None:
+    lines = [
+        f"\n  {masked_controls(f'{name}: {difference}')}"
+        for name, difference in sorted(connector.obstacles.items())
+        if not any(name == glob or fnmatchcase(name, glob) for glob in accepted)
+    ]
+    if lines:
+        raise ConfigError(
+            f"connector: consumers would not get the same records from bridge:{''.join(lines)}",
+            "if they can cope with a difference, pass --accept NAME for it",
+        )
+
+
+def _validate(config: dict[str, Any]) -> None:
+    def filled(section: Mapping[str, Any], value: str) -> dict[str, Any]:
+        url = section["url"]
+        return {**section, "url": expand(url, dict.fromkeys(referenced(url), value))}
+
+    # "1" is valid in every part of a URL.
+    config = config | {"journals": {"outbox": filled(config["journals"]["outbox"], "1")}}
+    if "schema_registry" in config:
+        config["schema_registry"] = filled(config["schema_registry"], "http://registry")
+    try:
+        validated(config)
     except ConfigError as error:
         raise ConfigError(
             f"connector: its translation is not a valid configuration: {error.what}",
@@ -132,10 +156,19 @@ def _validate(config: dict[str, Any], url: str) -> None:
         ) from None
 
 
-def _report(connector: Connector) -> dict[str, list[str]]:
-    unsupported = sorted(connector.unsupported.items())
-    return {
-        "No equivalent": [f"{name}: {why}" if why else name for name, why in unsupported],
-        "Assumed; check before the cut-over": connector.assumptions,
-        "Not needed": [", ".join(connector.unread)] if connector.unread else [],
+def _report(connector: Connector, outbox: Outbox) -> dict[str, list[str]]:
+    if outbox.message_prefix:
+        advice = "The journal reads the logical decoding messages that are written after `init`."
+    elif outbox.is_one_table:
+        log = "wal" if outbox.is_postgres else "binlog"
+        advice = f"`init` adds a trigger. To read the log as Debezium does, set `ordering: {log}`."
+    else:
+        advice = "`init` needs a superuser, to read many tables through one slot."
+    report = {
+        "Accepted differences": [f"{k}: {why}" for k, why in sorted(connector.obstacles.items())],
+        "Found": connector.findings,
+        "Assumed; `bridge cut-over` compares the records": connector.assumptions,
+        "Before `bridge init`": [*connector.todo, advice],
+        _NOT_NEEDED: [", ".join(sorted(connector.not_needed))] if connector.not_needed else [],
     }
+    return {title: list(dict.fromkeys(items)) for title, items in report.items()}

@@ -1,0 +1,154 @@
+"""Find a connector's options in a JSON, YAML or properties file."""
+
+import codecs
+import json
+import re
+import warnings
+from typing import Any, BinaryIO, Final
+
+from ruamel.yaml import YAML
+from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.nodes import MappingNode, Node, SequenceNode
+
+from bridge.documents import VALUES_MAX, Budget, LimitError, parse_json, read_limited
+from bridge.errors import ConfigError
+
+__all__ = ["read_options"]
+
+_HINT: Final = (
+    "pass the response of GET /connectors/NAME, a KafkaConnector resource, or a .properties file"
+)
+_CLASS_OPTIONS: Final = ("connector.class", "debezium.source.connector.class")
+_IS_PROPERTIES: Final = re.compile(r"^[ \t]*(debezium\.source\.)?connector\.class[ \t]*=", re.M)
+_LOGICAL_LINE: Final = re.compile(r"[ \t\f]*(?:[#!][^\n]*|((?:\\.|[^\\\n])*))", re.S)
+_PROPERTY: Final = re.compile(r"((?:\\.|[^\\=: \t\f])*)[ \t\f]*[=:]?[ \t\f]*(.*)", re.S)
+_ESCAPES: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
+
+
+def read_options(file: BinaryIO, name: str | None) -> dict[str, str]:
+    """Return the options of the connector `name`, or else of the only one with an outbox router."""
+    try:
+        documents = _documents(_decoded(read_limited(file)))
+    except LimitError as e:
+        raise ConfigError(f"connector: the file {e}", _HINT) from None
+    resources = [item for one in documents for item in _items(one) if isinstance(item, dict)]
+    every = (_options(resource, resources) for resource in resources)
+    found = [options for options in every if options.keys() & _CLASS_OPTIONS]
+    if not found:
+        raise ConfigError("connector: the file has no connector.class", _HINT)
+    routed = [one for one in found if any("EventRouter" in value for value in one.values())]
+    chosen = [one for one in found if one.get("name") == name] if name else routed or found[:1]
+    if len(chosen) != 1:
+        names = ", ".join(ascii(one.get("name", "")) for one in routed or found)
+        what = "connectors of that name" if name else "outbox connectors"
+        raise ConfigError(
+            f"connector: the file has {len(chosen)} {what}",
+            f"choose one of {names} with --connector NAME",
+        )
+    return chosen[0]
+
+
+def _decoded(data: bytes) -> str:
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # PowerShell's output
+    try:
+        return data.decode("utf-16" if is_utf16 else "utf-8-sig")
+    except UnicodeDecodeError:
+        return data.decode("latin-1")  # Java's encoding of properties
+
+
+def _documents(text: str) -> list[Any]:
+    if text.lstrip().startswith(("{", "[")):
+        try:
+            return [parse_json(text)]
+        except LimitError:
+            raise
+        except json.JSONDecodeError as e:
+            where = f"line {e.lineno}, column {e.colno}"
+            raise ConfigError(f"connector: the file is not JSON ({where})", _HINT) from None
+        except ValueError:  # a number of thousands of digits
+            raise ConfigError("connector: the file is not JSON", _HINT) from None
+    return [_properties(text)] if _IS_PROPERTIES.search(text) else _yaml(text)
+
+
+def _properties(text: str) -> dict[str, str]:
+    """Parse as ``java.util.Properties`` does."""
+    lines = list(filter(None, _LOGICAL_LINE.findall(re.sub("\r\n?", "\n", text))))
+    if 2 * len(lines) > VALUES_MAX:
+        raise LimitError(f"exceeds the limit of {VALUES_MAX:,} keys and values")
+    pairs = (_PROPERTY.findall(re.sub(r"\\\n[ \t\f]*", "", line))[0] for line in lines)
+    return {_unescaped(key): _unescaped(value) for key, value in pairs}
+
+
+def _unescaped(text: str) -> str:
+    def character(found: re.Match[str]) -> str:
+        return chr(int(found[1], 16)) if found[1] else _ESCAPES.get(found[2], found[2])
+
+    return re.sub(r"\\(?:u([0-9a-fA-F]{4})|(.))", character, text)
+
+
+def _yaml(text: str) -> list[Any]:
+    budget = Budget(" with its aliases expanded")
+    try:
+        with warnings.catch_warnings(action="ignore"):  # they quote lines of the file
+            return [_plain(root, budget) for root in YAML(typ="safe", pure=True).compose_all(text)]
+    except RecursionError:
+        raise LimitError("is nested too deeply") from None
+    except YAMLError as e:
+        mark = e.problem_mark if isinstance(e, MarkedYAMLError) else None
+        where = f" (line {mark.line + 1})" if mark else ""
+        hint = "render the template first" if "{{" in text else _HINT
+        raise ConfigError(f"connector: the file is not YAML{where}", hint) from None
+
+
+def _plain(node: Node, budget: Budget) -> Any:
+    """Return a node's value, with scalars as they were written."""
+    with budget.value(len(node.value) if isinstance(node.value, str) else 0):
+        if isinstance(node, SequenceNode):
+            return [_plain(item, budget) for item in node.value]
+        if not isinstance(node, MappingNode):
+            return None if str(node.tag).endswith(":null") else node.value
+        found = {str(_plain(key, budget)): _plain(value, budget) for key, value in node.value}
+        merged = found.pop("<<", [])
+        for base in merged if isinstance(merged, list) else [merged]:
+            found = _mapping(base) | found
+        return found
+
+
+def _items(document: Any) -> list[Any]:
+    """Unpack an array, or the output of ``kubectl get``."""
+    items = document.get("items") if isinstance(document, dict) else document
+    return items if isinstance(items, list) else [document]
+
+
+def _options(resource: dict[str, Any], resources: list[dict[str, Any]]) -> dict[str, str]:
+    if resource.get("kind") == "KafkaConnector":
+        options = _with_worker(resource, resources)
+        options["name"] = _mapping(resource, "metadata").get("name")
+        options["connector.class"] = _mapping(resource, "spec").get("class")
+    else:
+        options = {"name": resource.get("name")} | (_mapping(resource, "config") or resource)
+    return {
+        name: value.strip() if isinstance(value, str) else json.dumps(value)
+        for name, value in options.items()
+        if value is not None
+    }
+
+
+def _with_worker(connector: dict[str, Any], resources: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return a KafkaConnector's options, with the converters of its KafkaConnect resource."""
+    options = dict(_mapping(connector, "spec", "config"))
+    cluster = _mapping(connector, "metadata", "labels").get("strimzi.io/cluster")
+    for one in resources:
+        if one.get("kind") == "KafkaConnect" and _mapping(one, "metadata").get("name") == cluster:
+            shared = _mapping(one, "spec", "config")
+            for name in ("key.converter", "value.converter", "header.converter"):
+                if name in shared and name not in options:
+                    options = {k: v for k, v in options.items() if not k.startswith(name)}
+                    options |= {k: v for k, v in shared.items() if k.startswith(name)}
+    return options
+
+
+def _mapping(value: Any, *path: str) -> dict[str, Any]:
+    for key in path:
+        value = _mapping(value).get(key)
+    return value if isinstance(value, dict) else {}

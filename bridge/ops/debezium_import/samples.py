@@ -1,0 +1,77 @@
+"""Read recent records of the connector's topics, and recognise the converters that wrote them."""
+
+from collections.abc import Sequence
+from itertools import islice
+from typing import Final
+
+from confluent_kafka import KafkaException
+
+from bridge.config import Config
+from bridge.envelope.cut_over import ID_HEADER, is_connector_record
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.consume.ranges import LogRecord, RangeReader, SilenceLimit
+from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
+
+__all__ = ["converters_of", "recent_records"]
+
+_TOPICS: Final = 200
+_PARTITIONS: Final = 1_000
+_OFFSETS: Final = 5
+"""At the end of each partition. A transaction marker takes one."""
+
+_KEPT_BYTES: Final = 100
+_LIMIT: Final = SilenceLimit(10, lambda tp, *_: outage(f"no response about {tp[0]}[{tp[1]}]"))
+_PREFIX_HEADER: Final = "__debezium.context.connectorLogicalName"
+
+
+def recent_records(config: Config, topic_prefix: str | None) -> list[LogRecord]:
+    """Return the router's last records in the journal's topics, with the start of each value.
+
+    Args:
+        topic_prefix: excludes other connectors' records, which name theirs since Debezium 3.
+
+    Raises:
+        BridgeError: Kafka cannot be read.
+    """
+    [journal] = config.journals
+    settings, topics = kafka_settings(config), kafka_topics(config)
+    routed = filter(topic_names(config, journal).routes_to, topics.existing())
+    found = topics.identities(islice((n for n in routed if not n.startswith("__")), _TOPICS))
+    partitions = sorted((n, name) for name, one in found.items() for n in range(one.partitions))
+    ranges = LogRangeReader(settings).ranges((name, n) for n, name in partitions[:_PARTITIONS])
+    ends = {tp: (max(one.start, one.end - _OFFSETS), one.end) for tp, one in ranges.items()}
+    own = (topic_prefix or "").encode()
+    try:
+        with RangeReader(settings, _LIMIT, stop_at_eof=True, bulk=True) as reader:
+            return [
+                record._replace(value=record.value and record.value[:_KEPT_BYTES])
+                for record in reader.records(ends)
+                if is_connector_record(record.headers)
+                and own in record.headers.get(_PREFIX_HEADER, own)
+            ]
+    except KafkaException as e:
+        raise to_bridge_error(e, "reading the connector's records") from e
+
+
+def converters_of(records: Sequence[LogRecord], part: str, *, structured: bool) -> set[str]:
+    """Return the converters that have written the ``key``, ``value`` or ``header`` of records.
+
+    A number is the same in JSON and as a string, and counts as a string.
+
+    Args:
+        structured: the router passes structs to the converter.
+    """
+    written = (
+        {"key": one.key, "value": one.value, "header": one.headers[ID_HEADER]}[part]
+        for one in records
+    )
+    return {_converter(data, structured) for data in written if data and data != b"null"}
+
+
+def _converter(data: bytes, structured: bool) -> str:
+    if data.startswith(b"\0"):
+        return "avro"
+    if data.startswith(b'{"schema":{"type":'):
+        return "json-schemas"
+    return "json" if data.startswith((b'"', b"{") if structured else b'"') else "string"
