@@ -313,6 +313,7 @@ def test_records_of_logical_messages_are_equal(
         "transforms.decode.type": "io.debezium.connector.postgresql.transforms."
         "DecodeLogicalDecodingMessageContent",
         "message.prefix.include.list": "shop",
+        "table.exclude.list": ".*",
         "publication.autocreate.mode": "all_tables",
         f"{ROUTER}table.fields.additional.placement": "type:header:eventType",
     }

@@ -161,8 +161,8 @@ class DebeziumFormat:
         except UnicodeDecodeError:
             why = "its payload is not UTF-8; for bytes, set records.debezium.payload_type: bytea"
             raise UnencodableError(why) from None
-        expanded = self.expander and self.expander.expand(text)
-        return expanded or (self.payload_type.schema, self.payload_type.value(text))
+        text = str(self.payload_type.value(text))
+        return (self.expander and self.expander.expand(text)) or (self.payload_type.schema, text)
 
 
 def _header(placed: PlacedColumn, columns: Mapping[str, str]) -> Header:

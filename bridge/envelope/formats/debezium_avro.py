@@ -22,7 +22,7 @@ PartSchemaId = Callable[[str, AvroSchema, Literal["key", "value"]], int]
 
 _MAX_CACHED: Final = 1_000
 _UNNAMED: Final = "io.confluent.connect.avro.ConnectDefault"
-_PRIMITIVES: Final = {"int16": "int", "int32": "int", "int64": "long"}
+_PRIMITIVES: Final = {"int8": "int", "int16": "int", "int32": "int", "int64": "long"}
 
 
 class AvroConverter:
@@ -80,7 +80,7 @@ class _Translation:
         attributes = {
             "connect.version": schema.version,
             "connect.name": schema.name,
-            "connect.type": "int16" if schema.type == "int16" else None,
+            "connect.type": schema.type if schema.type in ("int8", "int16") else None,
         }
         found |= {key: value for key, value in attributes.items() if value is not None}
         return found if len(found) > 1 else found["type"]

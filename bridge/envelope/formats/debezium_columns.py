@@ -3,23 +3,27 @@
 import re
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from functools import partial
 from typing import Final
 from uuid import UUID
 
-from bridge.envelope.formats.debezium_converters import ConnectSchema, ConnectValue
+from bridge.envelope.formats.debezium_converters import ConnectSchema, ConnectValue, java_string
 
 __all__ = ["COLUMN_TYPES", "KEY_TYPES", "NOT_NULL", "PAYLOAD_TYPES", "ColumnType"]
 
 NOT_NULL: Final = " not null"
-KEY_TYPES: Final = ("text", "uuid", "smallint", "integer", "bigint", "binary(16)")
+KEY_TYPES: Final = ("text", "uuid", "tinyint", "smallint", "integer", "bigint", "binary(16)")
 PAYLOAD_TYPES: Final = ("json", "mysql-json", "text", "bytea")
 COLUMN_TYPES: Final = (
     *KEY_TYPES,
-    *("json", "mysql-json", "boolean", "timestamp", "timestamp(3)", "timestamptz"),
+    *("json", "mysql-json", "boolean", "timestamp", "timestamp(3)"),
+    *("timestamptz", "timestamptz(3)", "timestamptz(0)"),
 )
 
+_ZONED: Final = "io.debezium.time.ZonedTimestamp"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_JSON_TOKEN: Final = re.compile(r'("(?:[^"\\]++|\\.)*+")| ')
+_JSON_TOKEN: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|[0-9]++[.e][0-9e+-]+| ')
 
 
 def _boolean(text: str) -> bool:
@@ -28,7 +32,15 @@ def _boolean(text: str) -> bool:
 
 def _compact(text: str) -> str:
     """Print MySQL's JSON as Debezium does when it reads the binary log."""
-    return _JSON_TOKEN.sub(lambda found: found[1] or "", text)
+    return _JSON_TOKEN.sub(_reprinted, text)
+
+
+def _reprinted(found: re.Match[str]) -> str:
+    token = found[0].strip()
+    if token.startswith('"'):
+        return re.sub(r"\\u(00..)|\\.", lambda e: f"\\u{e[1].upper()}" if e[1] else e[0], token)
+    # Where Java would print an exponent, Debezium prints all digits of the double.
+    return str(Decimal(float(token))) if token and "E" in java_string(float(token)) else token
 
 
 def _instant(text: str) -> datetime:
@@ -40,8 +52,8 @@ def _microseconds(text: str) -> int:
     return (_instant(text) - _EPOCH) // timedelta(microseconds=1)
 
 
-def _zoned(text: str) -> str:
-    return _instant(text).isoformat(timespec="microseconds").replace("+00:00", "Z")
+def _zoned(timespec: str, text: str) -> str:
+    return _instant(text).isoformat(timespec=timespec).replace("+00:00", "Z")
 
 
 _TYPES: Final[Mapping[str, tuple[str, str | None, Callable[[str], ConnectValue]]]] = {
@@ -51,13 +63,16 @@ _TYPES: Final[Mapping[str, tuple[str, str | None, Callable[[str], ConnectValue]]
     "mysql-json": ("string", "io.debezium.data.Json", _compact),
     "binary(16)": ("bytes", None, lambda text: UUID(text).bytes),
     "bytea": ("bytes", None, str.encode),
+    "tinyint": ("int8", None, int),
     "smallint": ("int16", None, int),
     "integer": ("int32", None, int),
     "bigint": ("int64", None, int),
     "boolean": ("boolean", None, _boolean),
     "timestamp": ("int64", "io.debezium.time.MicroTimestamp", _microseconds),
     "timestamp(3)": ("int64", "io.debezium.time.Timestamp", lambda t: _microseconds(t) // 1000),
-    "timestamptz": ("string", "io.debezium.time.ZonedTimestamp", _zoned),
+    "timestamptz": ("string", _ZONED, partial(_zoned, "microseconds")),
+    "timestamptz(3)": ("string", _ZONED, partial(_zoned, "milliseconds")),
+    "timestamptz(0)": ("string", _ZONED, partial(_zoned, "seconds")),
 }
 """SQL type → Connect type, logical name, and parser."""
 

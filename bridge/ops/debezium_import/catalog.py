@@ -23,7 +23,8 @@ _POSTGRES: Final = {
     "json": "jsonb?",
     "timestamp": r"timestamp(\([4-6]\))? without time zone",
     "timestamp(3)": r"timestamp\([0-3]\) without time zone",
-    "timestamptz": r"timestamp(\(\d\))? with time zone",
+    "timestamptz": r"timestamp(\(6\))? with time zone",
+    **{f"timestamptz({n})": rf"timestamp\({n}\) with time zone" for n in (0, 3)},
     **{name: name for name in ("uuid", "bytea", "smallint", "integer", "bigint", "boolean")},
 }
 _MYSQL: Final = {
@@ -32,13 +33,16 @@ _MYSQL: Final = {
     "uuid": "uuid",
     "binary(16)": r"binary\(16\)",
     "bytea": r"(tiny|medium|long)?blob|varbinary\(\d+\)",
-    "smallint": r"tinyint(\(\d+\))?( unsigned)?|smallint(\(\d+\))?",
+    "tinyint": r"tinyint(\(\d+\))?",
+    "smallint": r"tinyint(\(\d+\))? unsigned|smallint(\(\d+\))?",
     "integer": r"(smallint|mediumint)(\(\d+\))? unsigned|(medium)?int(\(\d+\))?",
     "bigint": r"int(\(\d+\))? unsigned|bigint(\(\d+\))?( unsigned)?",
     "boolean": r"bit\(1\)",
     "timestamp": r"datetime\([4-6]\)",
     "timestamp(3)": r"datetime(\([0-3]\))?",
-    "timestamptz": r"timestamp(\(\d\))?",
+    "timestamptz": r"timestamp\(6\)",
+    "timestamptz(3)": r"timestamp\(3\)",
+    "timestamptz(0)": "timestamp",
 }
 _PASSWORDS: Final = {"DB_PASSWORD": "database.password", "DB_SSL_PASSWORD": "database.sslpassword"}
 

@@ -42,12 +42,12 @@ class ColumnTypes:
         if column is None:
             return given or self._assumed.setdefault(name, usual)
         found = column.type or ""
-        if column.declared == "tinyint(1)":
-            # Debezium gives true and false only if it has seen the word BOOLEAN in the log.
-            if (given or "").startswith("boolean"):
-                found = found.replace("smallint", "boolean")
+        if found.startswith("tinyint"):
+            # It is smallint in older versions, and boolean if the log had the word BOOLEAN.
+            if (other := (given or "").removesuffix(NOT_NULL)) in ("smallint", "boolean"):
+                found = found.replace("tinyint", other)
             elif not given:
-                self._assumed[name] = f"{found}, not boolean"
+                self._assumed[name] = f"{found} for Debezium, not smallint or boolean"
         if found.removesuffix(NOT_NULL) not in allowed:
             self.reject(name, f"bridge cannot write its type {column.declared} as Debezium does")
             return usual

@@ -85,6 +85,8 @@ def locate_outbox(connector: Connector, given: str | None, *, decodes_messages: 
     if decodes_messages and given:
         connector.ignore(_PREFIXES)
         connector.todo.append("Import the logical decoding messages too, without --table.")
+    if not connector.has(_tables(connector)[0]) and not connector.unread("table.exclude.list"):
+        connector.todo.append("Exclude bridge's tables from the connector, which fails on them.")
     user = _part(connector, "database.user", "DB_USER")
     if connector.has("database.password"):
         user += f":{connector.variable('database.password', 'DB_PASSWORD')}"

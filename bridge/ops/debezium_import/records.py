@@ -22,8 +22,12 @@ __all__ = ["RouterTranslation"]
 _WITH_SCHEMAS: Final = ("json-schemas", "avro", "apicurio-avro")
 _BINARY: Final = ("bytea", "binary(16)")
 _TIMES: Final = ("timestamp", "timestamp(3)")
-_UNADJUSTED: Final = {"avro": r"[A-Za-z_]\w*", "avro_unicode": "[A-Za-z][A-Za-z0-9]*"}
-"""``schema.name.adjustment.mode`` → the parts of a name that it leaves as they are."""
+_TYPE_OPTIONS: Final = {
+    "time.precision.mode": (_TIMES, ("adaptive", "adaptive_time_microseconds")),
+    "binary.handling.mode": (_BINARY, ("bytes",)),
+    "bigint.unsigned.handling.mode": (("bigint",), ("long",)),
+}
+"""Option → the types that it changes, and the values with which it does not."""
 
 
 class RouterTranslation:
@@ -202,13 +206,12 @@ class RouterTranslation:
         prefix = connector.get(connector.first("topic.prefix", "database.server.name"))
         name = f"{prefix}.{self._outbox}"
         mode = connector.get(option, "avro" if self._is_version_1 else "none").lower()
-        unadjusted = _UNADJUSTED.get(mode, ".*")
         if "*" in name:
             what = "the envelope's schema is named after each table; bridge has one schema_name"
             connector.reject(connector.first("table.include.list", "table.whitelist"), what)
         elif mode == "avro":
             name = ".".join(re.sub(r"[^A-Za-z0-9_]|^(?=\d)", "_", one) for one in name.split("."))
-        elif not all(re.fullmatch(unadjusted, part) for part in name.split(".")):
+        elif mode != "none" and re.search(r"[^A-Za-z0-9.]|\b\d", name):
             connector.reject(option, "set records.debezium.schema_name to the adjusted name")
         return name
 
@@ -222,20 +225,22 @@ class RouterTranslation:
 
     def _check_types(self) -> None:
         """Reject options that change the types of the columns that are published."""
-        connector, used = self._connector, set(self._used.values())
+        connector = self._connector
         if self._time and self._types.knows(self._time):
-            before = f"column:{self._time}" in connector.obstacles
             found = self._types.of(self._time, "", COLUMN_TYPES).removesuffix(NOT_NULL)
-            if found not in _TIMES and not before:
+            if found not in _TIMES:
                 what = "the router fails on a timestamp that is not a timestamp without time zone"
                 self._types.reject(self._time, what)
-        if used & {*_TIMES, "timestamptz"}:
-            adaptive = ("adaptive", "adaptive_time_microseconds")
-            connector.reject_unless("time.precision.mode", adaptive, "bridge's mode is adaptive")
-        if used & set(_BINARY):
-            connector.reject_unless("binary.handling.mode", ("bytes",), "bridge's mode is bytes")
-        if "bigint" in used:
-            connector.reject_unless("bigint.unsigned.handling.mode", ("long",), "bridge's is long")
+        roles = (self._id, self._key, self._tag, self._type)
+        unknown = [name for name in self._others if name not in roles]
+        for option, (kinds, usual) in _TYPE_OPTIONS.items():
+            columns = [name for name, kind in self._used.items() if kind in kinds]
+            suspects = [*unknown, self._payload] if kinds is _BINARY else unknown
+            if columns:
+                connector.reject_unless(option, usual, f"for {columns[0]}, bridge has {usual[0]}")
+            elif suspects := [name for name in suspects if not self._types.knows(name)]:
+                what = f"it may change {', '.join(suspects)}; pass --database-url or --column"
+                connector.reject_unless(option, usual, what)
 
     def _check_options(self, settings: dict[str, Any]) -> None:
         connector, router = self._connector, self._router

@@ -7,6 +7,7 @@ from pydantic import ValidationError
 
 from bridge.config import Topics
 from bridge.config.validation_errors import explain
+from bridge.errors import ConfigError
 from bridge.ops.debezium_import.connector import Connector
 from bridge.redact import is_secret_name
 
@@ -51,6 +52,9 @@ def _routing(connector: Connector, router: str) -> dict[str, Any]:
         return {}
     for reference in (f"${{{whole[1]}}}", "$1", "$0"):
         name = name.replace(reference, "{tag}")
+    if "${" in name:
+        what = f"connector: {connector.named(replacement)} refers to a variable"
+        raise ConfigError(what, "replace it with its value")
     keys = {"name": name} if "{tag}" in name else {"all": name, "exclude": ["*"]}
     if problem := _problem(keys):
         connector.reject(replacement, f"{problem}; {_USE_MAP}")
