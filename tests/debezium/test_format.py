@@ -11,6 +11,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.debezium import decode_debezium
+from bridge.envelope.formats.debezium_columns import ColumnType
 from bridge.envelope.formats.debezium_converters import java_string
 from bridge.envelope.headers import HeaderFactory
 from bridge.envelope.inbound import InboundRecord, decode
@@ -177,3 +178,9 @@ def test_a_column_takes_a_cloudevents_header_and_projections_get_the_relays(conf
     event = decode(InboundRecord("t", 0, 0, record.key, record.value, headers), "outbox")
     assert (event.persistence_id, event.sequence_nr, event.timestamp_ms) == ("7", 3, 5)
     assert (event.content_type, event.metadata) == (None, {"id": "e1"})
+
+
+def test_mysqls_json_is_printed_as_debezium_does():
+    printed = r'{"a": [1, 19.99, -2e7], "b, c": "\\u001f \u001f \" 1e9 "}'
+    expected = r'{"a":[1,19.99,-20000000],"b, c":"\\u001f \u001F \" 1e9 "}'
+    assert ColumnType("mysql-json").value(printed) == expected

@@ -119,6 +119,10 @@ def test_options_that_leave_the_records_alone_are_no_obstacle(importer):
     )
 
 
+def test_the_app_may_have_another_name(importer):
+    assert importer.config(_POSTGRES | {"name": "shop"}, "--app=sales").app == "sales"
+
+
 def test_without_a_snapshot_old_rows_stay_unpublished(importer):
     config = importer.config(_POSTGRES | {"snapshot.mode": "no_data"})
     assert config.journals["outbox"].start == "now"
@@ -183,6 +187,8 @@ def test_many_tables_are_read_from_the_log(importer):
     }
     journal = importer.config(_POSTGRES | options).journals["outbox"]
     assert (journal.schema_name, journal.table, journal.ordering) == ("tenant_*", "outbox", "wal")
+    narrowed = _POSTGRES | options | {"schema.exclude.list": "tenant_test"}
+    assert importer.obstacles(narrowed) == ["schema.exclude.list"]
 
 
 def test_logical_messages(importer):

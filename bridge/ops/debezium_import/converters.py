@@ -13,6 +13,7 @@ __all__ = ["Converters"]
 
 _BINARY: Final = ("BinaryDataConverter", "ByteArrayConverter", "ByteBufferConverter")
 _DELEGATE: Final = "delegate.converter.type"
+_NO_BYTES: Final = "StringConverter writes the name of a Java object in place of bytes"
 _OTHER_SCHEMA: Final = "bridge derives each record's schema, as the converter does by default"
 _OTHER_SUBJECT: Final = "bridge uses the subjects TOPIC-key and TOPIC-value"
 _CONFLUENT: Final = {
@@ -87,7 +88,7 @@ class Converters:
             encoding = f"{option}.converter.encoding"
             connector.reject_unless(encoding, ("utf8", "utf-8"), "bridge writes UTF-8")
             if binary and name == "StringConverter":
-                connector.reject(option, "it writes the name of a Java object in place of bytes")
+                connector.reject(option, _NO_BYTES)
             return "string"
         if name == "JsonConverter":
             schemas = connector.flag(f"{option}.schemas.enable", default=True)
@@ -122,6 +123,8 @@ class Converters:
             return "string" if part == "header" else "json-schemas"
         [found] = seen
         connector.findings.append(f"The topics' records show that {key} is {found}.")
+        if binary and (part, found) == ("key", "string"):
+            connector.reject("key.converter", _NO_BYTES)
         if found == "avro" and not self.schema_registry:
             url = connector.variable("the worker's schema.registry.url", "SCHEMA_REGISTRY_URL")
             self.schema_registry = {"url": url}

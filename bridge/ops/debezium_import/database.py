@@ -144,6 +144,9 @@ def _table(connector: Connector, given: str | None, scheme: str) -> tuple[str, s
             connector.todo.append(f"Import any other table too: only {given} is relayed.")
         return found[1], found[2]
     if only and only[1] != "*" and (scheme == "postgresql" or "*" not in "".join(only)):
+        filters = ("schema.*list", "table.exclude.list")
+        for other in connector.unread(*filters) if "*" in "".join(only) else ():
+            connector.reject(other, f"bridge relays every table that matches {option}")
         return only[0], only[1]
     if not patterns and connector.has(_PREFIXES):
         raise ConfigError(

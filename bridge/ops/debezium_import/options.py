@@ -26,7 +26,7 @@ _NOT_NEEDED: Final = """
     signal.* skip.messages.* slot.* snapshot.* statistics.* status.update.* streaming.delay.ms
     tasks.* tombstones.on.delete topic.creation.* topic.heartbeat.* topic.transaction
     transaction.* unavailable.value.placeholder xmin.* admin.override.* consumer.override.*
-    producer.override.* config.* *.plugin.version connector.plugin.version
+    producer.override.* config.* *.plugin.version name plugin.path bootstrap.servers
     *.include.list *.exclude.list *.whitelist *.blacklist table.ignore.builtin message.key.columns
     *.handling.mode time.precision.mode *.adjustment.mode sanitize.field.names
     *.propagate.source.type money.fraction.digits enable.time.adjuster

@@ -29,7 +29,7 @@ def recent_records(config: Config, topic_prefix: str | None) -> list[LogRecord]:
     """Return the router's last records in the journal's topics, with the start of each value.
 
     Args:
-        topic_prefix: excludes other connectors' records, which name theirs since Debezium 3.
+        topic_prefix: excludes other connectors' records, if they name theirs in a header.
 
     Raises:
         BridgeError: Kafka cannot be read.
@@ -48,7 +48,7 @@ def recent_records(config: Config, topic_prefix: str | None) -> list[LogRecord]:
                 record._replace(value=record.value and record.value[:_KEPT_BYTES])
                 for record in reader.records(ends)
                 if is_connector_record(record.headers)
-                and own in record.headers.get(_PREFIX_HEADER, own)
+                and own in record.headers.get(_PREFIX_HEADER, own)  # it may be JSON
             ]
     except KafkaException as e:
         raise to_bridge_error(e, "reading the connector's records") from e
