@@ -11,7 +11,7 @@ from bridge.envelope.formats.debezium_columns import NOT_NULL
 from bridge.errors import BridgeError, ConfigError
 from bridge.journals.shared.named_sql import named_statements
 from bridge.ops.debezium_import.connector import Connector
-from bridge.ops.debezium_import.database import Outbox
+from bridge.ops.debezium_import.database import EventSource
 from bridge.ops.discover.database import DatabaseSurvey
 from bridge.redact import redact
 
@@ -61,7 +61,7 @@ class Column(NamedTuple):
 
 
 class _Catalog(DatabaseSurvey):
-    def columns(self, outbox: Outbox) -> dict[tuple[str, str], dict[str, Column]]:
+    def columns(self, outbox: EventSource) -> dict[tuple[str, str], dict[str, Column]]:
         """Return the columns of each table that matches."""
         dialect, types = ("postgresql", _POSTGRES) if outbox.is_postgres else ("mysql", _MYSQL)
         if self._backend.name != dialect:
@@ -83,8 +83,8 @@ class _Catalog(DatabaseSurvey):
 
 
 def read_columns(
-    connector: Connector, outbox: Outbox, url: str | None, environ: Mapping[str, str]
-) -> tuple[Outbox, dict[str, Column] | None]:
+    connector: Connector, outbox: EventSource, url: str | None, environ: Mapping[str, str]
+) -> tuple[EventSource, dict[str, Column] | None]:
     """Return the outbox as the database spells it, and its columns; None if they cannot be read.
 
     Args:
@@ -109,7 +109,7 @@ def read_columns(
     return outbox, tables[name]
 
 
-def _own_url(connector: Connector, outbox: Outbox, environ: Mapping[str, str]) -> str:
+def _own_url(connector: Connector, outbox: EventSource, environ: Mapping[str, str]) -> str:
     if outbox.lacks_tls:
         raise ConfigError("the connector's TLS settings are not translated")
     written = {

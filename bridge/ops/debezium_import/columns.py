@@ -7,10 +7,10 @@ from bridge.errors import ConfigError
 from bridge.ops.debezium_import.catalog import Column
 from bridge.ops.debezium_import.connector import Connector
 
-__all__ = ["ColumnTypes"]
+__all__ = ["TypeResolver"]
 
 
-class ColumnTypes:
+class TypeResolver:
     """Takes types from the database, else from the user, else assumes them.
 
     Args:

@@ -7,7 +7,7 @@ from urllib.parse import quote
 from bridge.errors import ConfigError
 from bridge.ops.debezium_import.connector import Connector
 
-__all__ = ["Outbox", "locate_outbox", "scheme_of"]
+__all__ = ["EventSource", "locate_outbox", "scheme_of"]
 
 _SCHEMES: Final = {
     "PostgresConnector": "postgresql",
@@ -22,7 +22,7 @@ _PREFIXES: Final = "message.prefix.include.list"
 _WITHOUT_SNAPSHOT: Final = ("never", "no_data", "schema_only", "recovery", "schema_only_recovery")
 
 
-class Outbox(NamedTuple):
+class EventSource(NamedTuple):
     """The location of the events.
 
     Attributes:
@@ -77,7 +77,9 @@ def scheme_of(connector: Connector) -> str:
     return scheme
 
 
-def locate_outbox(connector: Connector, given: str | None, *, decodes_messages: bool) -> Outbox:
+def locate_outbox(
+    connector: Connector, given: str | None, *, decodes_messages: bool
+) -> EventSource:
     """Return the table that `given` names, or else what the connector captures."""
     scheme = scheme_of(connector)
     prefix = _message_prefix(connector) if decodes_messages and not given else None
@@ -103,7 +105,7 @@ def locate_outbox(connector: Connector, given: str | None, *, decodes_messages: 
             connector.todo.append("For TLS, add ssl_ca, ssl_cert and ssl_key (PEM) to the url.")
     backfill = connector.raw("snapshot.mode").lower() not in _WITHOUT_SNAPSHOT
     url = f"{scheme}://{user}@{host}/{path}"
-    return Outbox(url, namespace, table, prefix, backfill, lacks_tls)
+    return EventSource(url, namespace, table, prefix, backfill, lacks_tls)
 
 
 def _tables(connector: Connector) -> tuple[str, list[str]]:

@@ -11,10 +11,10 @@ from bridge.envelope.formats.debezium_columns import (
 )
 from bridge.errors import ConfigError
 from bridge.layouts.references import MESSAGE, written
-from bridge.ops.debezium_import.columns import ColumnTypes
+from bridge.ops.debezium_import.columns import TypeResolver
 from bridge.ops.debezium_import.connector import Connector
 from bridge.ops.debezium_import.converters import Converters
-from bridge.ops.debezium_import.database import Outbox
+from bridge.ops.debezium_import.database import EventSource
 from bridge.ops.debezium_import.transforms import Transforms
 
 __all__ = ["RouterTranslation"]
@@ -41,8 +41,8 @@ class RouterTranslation:
         self,
         connector: Connector,
         transforms: Transforms,
-        outbox: Outbox,
-        types: ColumnTypes,
+        outbox: EventSource,
+        types: TypeResolver,
         converters: Converters,
     ) -> None:
         self._connector, self._router, self._outbox = connector, transforms.router, outbox

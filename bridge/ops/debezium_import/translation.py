@@ -12,10 +12,10 @@ from bridge.errors import BridgeError, ConfigError
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.ops.config_text import app_name, commented_yaml, masked_controls, validated
 from bridge.ops.debezium_import.catalog import read_columns
-from bridge.ops.debezium_import.columns import ColumnTypes
+from bridge.ops.debezium_import.columns import TypeResolver
 from bridge.ops.debezium_import.connector import Connector
 from bridge.ops.debezium_import.converters import Converters
-from bridge.ops.debezium_import.database import Outbox, locate_outbox, scheme_of
+from bridge.ops.debezium_import.database import EventSource, locate_outbox, scheme_of
 from bridge.ops.debezium_import.options import judge_remaining
 from bridge.ops.debezium_import.records import RouterTranslation
 from bridge.ops.debezium_import.samples import recent_records
@@ -81,7 +81,7 @@ def translate(connector: Connector, given: Arguments) -> Translation:
     if (given.connects or given.database_url) and not outbox.message_prefix:
         outbox, catalog = read_columns(connector, outbox, given.database_url, given.environ)
     converters = Converters(connector, cache(partial(_records, connector, config, given)))
-    types = ColumnTypes(connector, given.column_types, catalog)
+    types = TypeResolver(connector, given.column_types, catalog)
     router = RouterTranslation(connector, transforms, outbox, types, converters)
     transforms.check(str(outbox))
     judge_remaining(connector)
@@ -156,7 +156,7 @@ def _validate(config: dict[str, Any]) -> None:
         ) from None
 
 
-def _report(connector: Connector, outbox: Outbox) -> dict[str, list[str]]:
+def _report(connector: Connector, outbox: EventSource) -> dict[str, list[str]]:
     if outbox.message_prefix:
         advice = "The journal reads the logical decoding messages that are written after `init`."
     elif outbox.is_one_table:
