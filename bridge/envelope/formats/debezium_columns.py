@@ -40,7 +40,7 @@ def _reprinted(found: re.Match[str]) -> str:
     if token.startswith('"'):
         return re.sub(r"\\u(00..)|\\.", lambda e: f"\\u{e[1].upper()}" if e[1] else e[0], token)
     # Where Java would print an exponent, Debezium prints all digits of the double.
-    return str(Decimal(float(token))) if token and "E" in java_string(float(token)) else token
+    return f"{Decimal(float(token)):f}" if token and "E" in java_string(float(token)) else token
 
 
 def _instant(text: str) -> datetime:
