@@ -56,7 +56,8 @@ class AvroConverter:
 
 @lru_cache(_MAX_CACHED)
 def _avro_schema(schema: ConnectSchema) -> AvroSchema:
-    return AvroSchema(json.dumps(_Translation().of(schema, "")))
+    # Older versions of Avro allow more names, so the converter may have registered such a schema.
+    return AvroSchema(json.dumps(_Translation().of(schema, "")), lenient=True)
 
 
 class _Translation:

@@ -90,6 +90,7 @@ class _Search:
             self._improve(Part.VALUE, self._values())
             for column in self._envelope_columns():
                 self._improve(Part.VALUE, self._column_types(column, {}))
+            self._improve(Part.HEADERS, self._header_converters())
             for name in self._header_names():
                 self._improve(Part.HEADERS, self._placements(name))
             if not any(_misses(part, self._samples, self._ours) for part in _PARTS):
@@ -128,14 +129,20 @@ class _Search:
         has_avro = self._config.schema_registry.url is not None and any(map(_is_avro, written))
         return [one for one in get_args(Converter) if has_avro or one not in AVRO_CONVERTERS]
 
+    def _declared(self, types: Sequence[str]) -> list[str]:
+        """Return the ways to declare those of the types that the journal's database has."""
+        is_mysql = self._config.journals[self._journal].backend.name == "mysql"
+        known = (name for name in types if is_mysql or name != "mysql-json")
+        return [name + constraint for name in known for constraint in ("", NOT_NULL)]
+
     def _keys(self) -> Iterator[_Changes]:
         converters = self._converters(sample.theirs.key for sample in self._samples)
-        for converter, key_type in product(converters, _declared(KEY_TYPES)):
+        for converter, key_type in product(converters, self._declared(KEY_TYPES)):
             yield {"key_converter": converter, "key_type": key_type}
 
     def _values(self) -> Iterator[_Changes]:
         converters = self._converters(sample.theirs.value for sample in self._samples)
-        choices = product(converters, _declared(PAYLOAD_TYPES), (False, True), _EXPANSIONS)
+        choices = product(converters, self._declared(PAYLOAD_TYPES), (False, True), _EXPANSIONS)
         for converter, payload_type, tombstones, expansion in choices:
             own = {"value_converter": converter, "payload_type": payload_type}
             yield own | {"tombstones": tombstones} | expansion
@@ -144,8 +151,14 @@ class _Search:
         return [placed.column for placed in self._records.debezium.placed_in_envelope]
 
     def _column_types(self, column: str, changes: _Changes) -> Iterator[_Changes]:
-        for declared in _declared(COLUMN_TYPES):
+        for declared in self._declared(COLUMN_TYPES):
             yield changes | {"column_types": {**self._best["column_types"], column: declared}}
+
+    def _header_converters(self) -> Iterator[_Changes]:
+        for converter in get_args(Debezium.model_fields["header_converter"].annotation):
+            changes = {"header_converter": converter}
+            yield changes
+            yield from self._column_types(self._best["id_column"], changes)
 
     def _header_names(self) -> list[str]:
         records = [*(sample.theirs for sample in self._samples), *self._ours]
@@ -177,10 +190,6 @@ class _Search:
         column = self._config.journals[self._journal].effective_layout.event_type
         notes = (note for one, own in pairs for note in _notes(one, own, column))
         return list(dict.fromkeys(notes))
-
-
-def _declared(types: Sequence[str]) -> list[str]:
-    return [name + constraint for name in types for constraint in ("", NOT_NULL)]
 
 
 def _misses(part: Part, samples: Sequence[Sample], ours: Sequence[ComparedRecord | str]) -> int:

@@ -29,7 +29,7 @@ def remedy(tmp_path):
         file = tmp_path / "bridge.yaml"
         write_config(file, app="shop", bootstrap_servers="k:1", journal=journal, partitions=1)
         row = JournalRow("7", 1, payload, ("order",), 1, "t", None, (("at", _AT), ("id", "e1")), ())
-        theirs = ComparedRecord(0, key, value, sorted([_ID, *headers]))
+        theirs = ComparedRecord(0, key, value, sorted(dict([_ID, *headers]).items()))
 
         def encode(config):
             relay = RelayRecords(config, "orders", _TOPICS, None)
@@ -64,6 +64,7 @@ def remedy(tmp_path):
             {"payload": b"\xff", "value": b'"/w=="'},
             {"payload_type": "bytea"},
         ),
+        ({}, {"headers": [("id", b'"e1"')]}, {"header_converter": "json"}),
         ({"headers": ["at"]}, {}, {"headers": ()}),
         (
             {},
