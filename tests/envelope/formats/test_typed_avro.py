@@ -173,6 +173,16 @@ def test_a_projection_gets_json_with_exact_numbers():
     assert event.content_type == "application/json"
 
 
+def test_a_projection_gets_big_decimals_and_fixed_uuids_in_base64_as_in_the_releases():
+    fixed = _UUID | {"type": "fixed", "name": "Id", "size": 16}
+    schema = record(n={"type": "bytes", "logicalType": "big-decimal"}, id=fixed)
+    in_base64 = '{"n":"AgUA","id":"Ej5FZ+ibEtOkVkJmFBdAAA=="}'
+    for payload in (in_base64, f'{{"n":5,"id":"{_ID}"}}'):
+        (published,) = encode(schema, payload).records
+        event = event_of(published, lambda *_: AvroSchema(json.dumps(schema)))
+        assert event.payload.decode() == in_base64
+
+
 def test_the_fingerprint_ignores_spelling_but_not_meaning():
     def fingerprint(kind, **more):
         return AvroSchema(json.dumps(record(x=kind) | more)).fingerprint

@@ -11,7 +11,6 @@ from bridge.envelope.formats.avro.binary import branch_of, symbol_datums
 from bridge.envelope.formats.avro.model import AvroType
 from bridge.envelope.formats.avro.scalars import (
     MismatchError,
-    read_big_decimal,
     read_decimal,
     scalar_converter,
 )
@@ -56,7 +55,7 @@ def _scalar(one: AvroType) -> Reader:
         return TimeType(one.logical, TimeRules()).to_json
     if one.logical == "decimal":
         return partial(read_decimal, one.attributes.get("scale", 0))
-    return {"big-decimal": _big_decimal, "uuid": _uuid}.get(one.logical or "", _same)
+    return _uuid if (one.kind, one.logical) == ("string", "uuid") else _same
 
 
 def _naming(union: AvroType, branch: AvroType, read: Reader) -> Reader:
@@ -125,13 +124,7 @@ def _map(read: Reader, datum: Any) -> Any:
     return dict(zip(datum, map(read, datum.values()), strict=True))
 
 
-def _big_decimal(data: bytes) -> object:
-    return data if (number := read_big_decimal(data)) is None else number
-
-
-def _uuid(datum: str | bytes) -> str:
-    if isinstance(datum, bytes):
-        return str(UUID(bytes=datum))
+def _uuid(datum: str) -> str:
     try:
         return str(UUID(datum))
     except ValueError:
