@@ -202,7 +202,8 @@ def tag_parser(layout: Layout) -> Callable[[str], _Tags]:
     tags = layout.tags
     if not isinstance(tags, TagColumn) or tags.prefixes:
         return _json_tags
-    if members := reference(f"{tags.column}{tags.path or ''}").members:
+    members = tuple(tags.path.split(".")[1:]) if tags.path else reference(tags.column).members
+    if members:
         return partial(_tags_at, members, "value" if tags.path else tags.format)
     return _joined_tags if tags.format == "commas" else _json_tags
 
