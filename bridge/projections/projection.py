@@ -40,8 +40,9 @@ class Projection(ProjectionSpec):
         delivery: with ``exactly_once``, the handler's changes and the offset commit in one
             transaction of `store`. With ``at_least_once``, the offset is stored afterwards, so a
             crash, a lost partition or a database error redelivers up to `batch_max_records` events.
-        start: applies if there is no stored offset and the topic's first records were deleted:
-            ``beginning`` fails, and ``earliest-available`` starts at the first record left.
+        start: where a projection without stored offsets begins. If a topic's first records were
+            deleted, ``beginning`` fails, and ``earliest-available`` starts at the first one left.
+            ``now`` leaves out what the topics hold at its first start.
         attempts: how often an event is tried, with backoff, before `on_error` applies.
         batch_max_records: the most events in one transaction.
         batch_handler: instead of `handler`; gets a list of events of one partition, in order. If it
@@ -49,6 +50,12 @@ class Projection(ProjectionSpec):
         on_error: what follows an event's last attempt: ``stop``, or ``dead_letter`` to store it and
             its entity's later events in the read model's database, and go on with other entities.
         on_reset: `on_reset(tx)` empties the read model, in the transaction of a reset.
+        on_failure: `on_failure(error, event)`, async or plain, gets the exception of each failed
+            attempt, for an error tracker. `event` is None if no single event is at fault.
+        timeout_s: a call of the handler that takes longer is cancelled, and fails. After a tenth of
+            this time the projection is not ready. None sets no limit.
+        concurrency: how many calls of an ``at_least_once`` handler run at once, each for another
+            entity.
     """
 
     @asynccontextmanager

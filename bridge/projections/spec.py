@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final, Literal, cast
 
+from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.projections.handlers.dispatch import Dispatcher
 from bridge.projections.handlers.sessions import session_class_of
@@ -30,13 +31,16 @@ class ProjectionSpec:
     handler: Callable[..., Any] | None = None
     store: OffsetStore[Any] = _NO_STORE
     delivery: Literal["exactly_once", "at_least_once"] = "exactly_once"
-    start: Literal["beginning", "earliest-available"] = "beginning"
+    start: Literal["beginning", "earliest-available", "now"] = "beginning"
     attempts: int = 5
     batch_max_records: int = 500
     _: KW_ONLY
     batch_handler: Callable[..., Any] | None = None
     on_error: Literal["stop", "dead_letter"] = "stop"
     on_reset: Callable[[Any], object] | None = None
+    on_failure: Callable[[BaseException, Event | None], object] | None = None
+    timeout_s: float | None = 300.0
+    concurrency: int = 1
 
     def __post_init__(self) -> None:
         """Validate the fields. Raises ConfigError."""
@@ -49,18 +53,30 @@ class ProjectionSpec:
             raise ConfigError(
                 f"{where}: unknown delivery", f"choose one of {', '.join(_DELIVERIES)}"
             )
-        if self.start not in {"beginning", "earliest-available"}:
-            raise ConfigError(f"{where}: unknown start", "choose beginning or earliest-available")
-        if self.attempts < 1 or self.batch_max_records < 1:
-            raise ConfigError(f"{where}: attempts and batch_max_records are 1 or more")
+        if self.start not in {"beginning", "earliest-available", "now"}:
+            raise ConfigError(
+                f"{where}: unknown start", "choose beginning, earliest-available or now"
+            )
+        if min(self.attempts, self.batch_max_records, self.concurrency) < 1:
+            raise ConfigError(f"{where}: attempts, batch_max_records and concurrency are 1 or more")
+        if self.timeout_s is not None and not self.timeout_s > 0:
+            raise ConfigError(f"{where}: timeout_s is not above 0", "None sets no limit")
         if self.on_error not in {"stop", "dead_letter"}:
             raise ConfigError(f"{where}: unknown on_error", "choose stop or dead_letter")
         if self.store is _NO_STORE:
             raise ConfigError(f"{where}: no store", "give store=SqlStore(…)")
+        self._check_functions(where)
+
+    def _check_functions(self, where: str) -> None:
         if (self.handler is None) == (self.batch_handler is None):
             raise ConfigError(f"{where}: give either handler or batch_handler")
         if isinstance(self.batch_handler, Dispatcher):
             raise ConfigError(f"{where}: a Dispatcher takes one event", "give it as handler")
+        if self.concurrency > 1 and (self.delivery == "exactly_once" or self.handler is None):
+            raise ConfigError(
+                f"{where}: concurrency needs a handler with delivery=at_least_once",
+                "a transaction runs one statement at a time; start more workers instead",
+            )
         first = "event" if self.batch_handler is None else "events"
         arguments = (first, "tx") if self.delivery == "exactly_once" else (first,)
         _require_callable(
@@ -68,6 +84,9 @@ class ProjectionSpec:
         )
         if self.on_reset is not None:
             _require_callable(where, "on_reset", self.on_reset, ("tx",), "its purpose")
+        if self.on_failure is not None:
+            arguments = ("error", "event")
+            _require_callable(where, "on_failure", self.on_failure, arguments, "its purpose")
         sessions = [
             self.delivery == "exactly_once" and session_class_of(self.function, 1),
             self.on_reset and session_class_of(self.on_reset, 0),

@@ -10,12 +10,12 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
 
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers.signatures import is_async, is_generator, is_kind
+from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
 
 __all__ = [
     "HandlerCaller",
     "RepeatBatchError",
-    "call_on_thread",
     "call_with",
     "finish",
     "is_generator",
@@ -43,7 +43,7 @@ class HandlerCaller:
         if self._is_async:
             await finish(self._handler(event))
         else:  # A blocking handler must not stop the consumer's heartbeats.
-            await finish(await asyncio.to_thread(call_on_thread, self._handler, event))
+            await finish(await call_on_thread(self._handler, event))
 
     async def in_transaction(self, event: Event, tx: Any) -> None:
         """Apply an event for ``exactly_once``.
@@ -121,14 +121,6 @@ async def call_with(tx: Any, call: Callable[[Any], object], *, plain: bool) -> N
             "as `async def`"
         )
     await finish(result)
-
-
-def call_on_thread(function: _Handler, *arguments: object) -> object:
-    """Call a function whose outcome a future will carry."""
-    try:
-        return function(*arguments)
-    except StopIteration as e:  # a future cannot carry it, and would never complete
-        raise RuntimeError("the handler raised StopIteration") from e
 
 
 def _abandon(awaitable: object) -> None:

@@ -3,7 +3,6 @@
 Payloads are validated as pydantic models or dataclasses. No error quotes a payload.
 """
 
-import asyncio
 import inspect
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -16,7 +15,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError, shortened
-from bridge.projections.handlers.calling import call_on_thread, call_with, finish
+from bridge.projections.handlers.calling import call_with, finish
 from bridge.projections.handlers.sessions import (
     SessionClass,
     call_in_session,
@@ -24,6 +23,7 @@ from bridge.projections.handlers.sessions import (
     require_same_kind,
 )
 from bridge.projections.handlers.signatures import is_async, is_generator, name_of, resolved
+from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.writer.events import Event as WriterEvent
 from bridge.writer.events import is_model_class
@@ -195,7 +195,7 @@ class _Route:
 
         if not self._takes_tx:
             on_thread = self._plain and tx is None
-            await finish(await asyncio.to_thread(call_on_thread, call) if on_thread else call())
+            await finish(await call_on_thread(call) if on_thread else call())
         elif tx is None:
             raise HandlerMisuseError(
                 f"{self.name} takes a transaction, which only delivery=exactly_once provides"
