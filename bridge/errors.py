@@ -63,6 +63,7 @@ ErrorCode = Literal[
     "shard-stalled",
     "check-overdue",
     "local-disk",
+    "projection-rebuilding",
     "unavailable",
     # Exit code 5
     "relays-running",

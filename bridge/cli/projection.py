@@ -4,13 +4,15 @@ import asyncio
 import json
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 import click
 
 from bridge.cli.catching_up import show_catching_up
-from bridge.cli.confirmation import confirm, yes_option
+from bridge.cli.confirmation import confirm, require_terminal, yes_option
 from bridge.cli.options import json_option
+from bridge.cli.progress import StepProgress
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
 
@@ -58,35 +60,52 @@ def status(state: CliState, target: str, *, as_json: bool) -> None:
 @target_argument
 @_yes_option
 @click.option("--wait", is_flag=True, help="Show progress until the workers have caught up.")
+@click.option(
+    "--from-journal",
+    is_flag=True,
+    help="Apply the published events from the journal, in this process, instead of the topics.",
+)
 @pass_state
-def reset(state: CliState, target: str, *, yes: bool, wait: bool) -> None:
+def reset(state: CliState, target: str, *, yes: bool, wait: bool, from_journal: bool) -> None:
     """Rebuild a read model from the start.
 
     Clears the offsets, the dedupe state and the dead letters, and calls the projection's on_reset
     in the same transaction. Running workers start again by themselves.
     """
-    from bridge.ops.projection.status import projection_status
+    from bridge.ops.projection.catching_up import CatchUp
+    from bridge.ops.projection.rebuild import Rebuild, read_journals
     from bridge.ops.projection.topics import SubscribedTopics
 
     config = state.config
+    if not yes and from_journal:
+        require_terminal()  # before the long read
 
-    async def run(loaded: "Projection", repairs: "Repairs") -> None:
-        topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
-        starts = topics.starts()
-        click.echo(f"projection {loaded.name}: {len(starts)} partitions start again")
+    def ask(loaded: "Projection", plan: str) -> None:
+        click.echo(f"projection {loaded.name}: {plan}")
         if loaded.on_reset is None:
             click.echo("  it has no on_reset: every event is applied to the rows as they are now")
         confirm(yes=yes)
-        await repairs.reset(topics.by_tag, starts)
-        click.echo("reset: its workers rebuild the read model")
 
-        async def behind() -> int:
-            found = (await projection_status(loaded, config))["partitions"]
-            offsets = {(one["topic"], one["partition"]): one["offset"] or 0 for one in found}
-            return sum(max(0, log.end - offsets.get(tp, 0)) for tp, log in topics.logs.items())
-
+    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+        topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
+        if from_journal:
+            with StepProgress() as line, read_journals(loaded, config, topics, line.step) as spools:
+                line.clear()
+                events = sum(spool.count for spool in spools.values())
+                ask(loaded, f"{events} events are applied from the journal")
+                await Rebuild(loaded, config, repairs, topics).run(spools, line.step)
+            letters = sum(one.events for one in await repairs.control.waiting(loaded.name))
+            click.echo(f"rebuilt, with {letters} dead letters: its workers go on from the topics")
+            topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
+        else:
+            starts = await asyncio.to_thread(topics.starts)
+            where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
+            ask(loaded, f"{len(starts)} partitions start again{where}")
+            await repairs.reset(topics.by_tag, starts)
+            click.echo("reset: its workers rebuild the read model")
         if wait:
-            await show_catching_up(behind)
+            catch_up = CatchUp(loaded, config, topics, partial(click.echo, err=True))
+            await show_catching_up(catch_up.lag)
             click.echo("caught up")
 
     repair(target, run)
@@ -103,8 +122,16 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
 
     The event is never applied, until a reset. Who skipped it is recorded.
     """
+    from bridge.projections.rebuild_mark import events_left
 
     async def run(loaded: "Projection", repairs: "Repairs") -> None:
+        if events_left(await loaded.store.stored(loaded.name)) is not None:
+            raise OperatorError(
+                f"projection {loaded.name} has an unfinished rebuild, which cannot skip an event",
+                "correct the handler or set on_error='dead_letter', and run `bridge projection "
+                "reset --from-journal` again",
+                code="command-refused",
+            )
         blocked = await repairs.blocking_failures()
         found = [f for f in blocked if topic in (None, f.key.topic)]
         found = [f for f in found if partition in (None, f.key.partition)]

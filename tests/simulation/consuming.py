@@ -55,6 +55,9 @@ class SimLogs:
                 for place in places
             }
 
+    def stable_ends(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, int]:
+        return {place: log.end for place, log in self.ranges(places).items()}
+
     def leader_epochs(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
         return {place: log.leader_epoch for place, log in self.ranges(places).items()}
 

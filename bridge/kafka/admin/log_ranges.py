@@ -56,6 +56,11 @@ class LogRangeReader:
             ).items()
         }
 
+    def stable_ends(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, int]:
+        """Return each partition's last stable offset."""
+        found = self._list_offsets(partitions, OffsetKind.STABLE)
+        return {tp: end.offset for tp, (end,) in found.items()}
+
     def leader_epochs(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, int | None]:
         """Return each partition's leader epoch."""
         return {

@@ -11,11 +11,12 @@ from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import kafka_settings
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.ops.text import age, printable
+from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure, control_of
 from bridge.projections.worker.ports import PartitionId
 
-__all__ = ["projection_status", "status_lines"]
+__all__ = ["error_line", "projection_status", "status_lines"]
 
 
 async def projection_status(projection: ProjectionSpec, config: Config) -> dict[str, Any]:
@@ -39,19 +40,28 @@ async def projection_status(projection: ProjectionSpec, config: Config) -> dict[
         }
         for tp, log in sorted(topics.logs.items())
     ]
+    left = events_left(stored)
+    errors = (_error_json(one, stored.get(tp)) for tp, one in failures.items() if _is_journal(tp))
+    blocking = next((error for error in errors if error and error["blocking"]), None)
     return {
         "projection": name,
         "tags": list(projection.tags),
-        "lag": sum(partition["lag"] for partition in partitions),
+        "lag": sum(partition["lag"] for partition in partitions) + (left or 0),
         "dead_letters": sum(entity.events for entity in waiting),
         "missing_topics": topics.missing,
         "partitions": partitions,
+        "rebuild": None if left is None else {"events_left": left, "error": blocking},
     }
 
 
 def status_lines(status: Mapping[str, Any], now_ms: int) -> Iterator[str]:
     """Format the result of `projection_status`."""
     yield "projection {projection}: lag {lag}, {dead_letters} dead letters".format_map(status)
+    if rebuild := status["rebuild"]:
+        yield f"  incomplete: a rebuild from the journal has {rebuild['events_left']} events left"
+        yield "    workers wait for it; if `reset --from-journal` has ended, run it again"
+        if rebuild["error"]:
+            yield f"    {error_line(rebuild['error'], now_ms)}"
     for topic in status["missing_topics"]:
         yield f"  topic {topic} does not exist: no event has had its tag yet, or that is misspelled"
     names = ["{topic}[{partition}]".format_map(one) for one in status["partitions"]]
@@ -62,13 +72,24 @@ def status_lines(status: Mapping[str, Any], now_ms: int) -> Iterator[str]:
         offset, owner = "-" if one["offset"] is None else one["offset"], one["owner"] or "-"
         yield f"  {name:{width}}{offset:>12}{one['lag']:>12}  {printable(owner)}"
         if error := one["last_error"]:
-            how = "blocked by" if error["blocking"] else "last error at"
-            when = age((now_ms - error["at_ms"]) / 1000)
-            yield printable(f"    {how} offset {error['offset']}, {when} ago: {error['message']}")
+            yield f"    {error_line(error, now_ms)}"
+
+
+def error_line(error: Mapping[str, Any], now_ms: int) -> str:
+    """Format an error of `projection_status`."""
+    how = "blocked by" if error["blocking"] else "last error at"
+    when, event = age((now_ms - error["at_ms"]) / 1000), ""
+    if error["persistence_id"] is not None:
+        event = " (event {persistence_id!r}/{sequence_nr})".format_map(error)
+    return printable(f"{how} offset {error['offset']}, {when} ago: {error['message']}{event}")
+
+
+def _is_journal(tp: PartitionId) -> bool:
+    return tp[0].startswith(JOURNAL_PREFIX)
 
 
 def _lag(stored: StoredOffset | None, topic_id: str, start: int, end: int) -> int:
-    is_valid = stored is not None and stored.topic_id == topic_id
+    is_valid = stored is not None and unmarked(stored.topic_id) == topic_id
     return max(0, end - (stored.next_offset if stored and is_valid else start))
 
 

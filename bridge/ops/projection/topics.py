@@ -35,29 +35,36 @@ class SubscribedTopics:
         self.ids = {name: topic.topic_id for name, topic in found.items()}
         self.missing = sorted(subscription.topics - found.keys())
         partitions = [(name, n) for name, topic in found.items() for n in range(topic.partitions)]
-        self.logs = LogRangeReader(brokers.settings).ranges(partitions)
+        self._reader = LogRangeReader(brokers.settings)
+        self.logs = self._reader.ranges(partitions)
+
+    def require_any(self) -> None:
+        """Raise `OperatorError` if no topic exists, which suggests a wrong configuration."""
+        if not self.ids:
+            raise OperatorError(
+                f"projection {self._projection.name}: none of its topics exists "
+                f"({', '.join(self.missing)}), so nothing could be rebuilt",
+                "check its tags, and the configuration's app and brokers",
+                code="command-refused",
+            )
 
     def starts(self) -> Mapping[PartitionId, PartitionStart]:
-        """Return where a rebuild begins.
+        """Return where a rebuild from the topics begins; blocks.
 
         Raises:
             OperatorError: it would lack events, so the read model must not be emptied.
         """
         name = self._projection.name
-        if not self.ids:
-            raise OperatorError(
-                f"projection {name}: none of its topics exists ({', '.join(self.missing)}), so "
-                "nothing could be rebuilt",
-                "check its tags, and the configuration's app and brokers",
-                code="command-refused",
-            )
+        self.require_any()
+        if self._projection.start == "now":
+            ends = self._reader.stable_ends(self.logs)
+            return {tp: PartitionStart(self.ids[tp[0]], end) for tp, end in ends.items()}
         for (topic, partition), log in sorted(self.logs.items()):
             if log.start > 0 and self._projection.start == "beginning":
                 raise OperatorError(
                     f"projection {name}: partition {partition} of topic {topic} begins at offset "
                     f"{log.start}, so a rebuilt read model would lack the earlier events",
-                    "publish the journal again under a new app, or accept the loss with "
-                    "start='earliest-available'",
+                    "add --from-journal, or accept the loss with start='earliest-available'",
                     code="command-refused",
                 )
         return {tp: PartitionStart(self.ids[tp[0]], log.start) for tp, log in self.logs.items()}

@@ -3,12 +3,16 @@
 import asyncio
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
+from bridge.core.projection.offsets import PartitionKey, PartitionOwnership, StoredOffset
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
+from bridge.projections.rebuild_mark import events_left
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import BusyError
+from bridge.projections.stores.control import PartitionStart, require_control
 from bridge.projections.worker.ports import LogInspector, PartitionId, TopicAdmin
 
 __all__ = ["PartitionClaimer"]
@@ -16,16 +20,38 @@ __all__ = ["PartitionClaimer"]
 _MAX_SHORT_LOG_CHECKS = 10
 """Retries while the high watermark is below the stored offset: a new leader may lag briefly."""
 
+_NO_TOPICS = {("start:now", 0): PartitionStart("", 0)}
+"""Records a first start at which no topic existed. No topic name has a colon."""
+
+_FROM_JOURNAL = "rebuild the read model with `bridge projection reset --from-journal`"
+
+
+class _Logs(LogInspector, Protocol):
+    def stable_ends(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, int]:
+        """Return the last stable offset of each partition."""
+
 
 class PartitionClaimer:
     """Claims partitions for one projection and validates their stored offsets."""
 
-    def __init__(self, projection: ProjectionSpec, topics: TopicAdmin, logs: LogInspector) -> None:
+    def __init__(self, projection: ProjectionSpec, topics: TopicAdmin, logs: _Logs) -> None:
         self._projection = projection
         self._store = projection.store
         self._topics = topics
         self._logs = logs
         self._short: dict[PartitionId, int] = {}
+
+    async def begin(self, topics: Iterable[str]) -> None:
+        """With ``start="now"``, store the ends of all partitions, unless there are offsets."""
+        name = self._projection.name
+        if self._projection.start != "now" or await self._store.stored(name):
+            return
+        control = require_control(self._store, "start='now'")
+        found = await asyncio.to_thread(self._topics.identities, topics)
+        partitions = [(one.name, p) for one in found.values() for p in range(one.partitions)]
+        ends = await asyncio.to_thread(self._logs.stable_ends, partitions)
+        starts = {tp: PartitionStart(found[tp[0]].topic_id, end) for tp, end in ends.items()}
+        await control.initialize(name, starts or _NO_TOPICS)
 
     async def take(
         self, partitions: Collection[PartitionId]
@@ -34,6 +60,7 @@ class PartitionClaimer:
 
         Raises:
             OperatorError: a stored offset does not match its topic. It is left unchanged.
+            BusyError: the read model is being rebuilt from the journal.
         """
         names = {topic for topic, _ in partitions}
         identities = await asyncio.to_thread(self._topics.identities, names)
@@ -42,11 +69,14 @@ class PartitionClaimer:
         ]
         # Read the leader epoch before any fetch, so that fetched records are known to come from it.
         ranges = await asyncio.to_thread(self._logs.ranges, existing)
-        stored = await self._store.stored(self._projection.name)
-        return {
-            tp: await self._claim(tp, identities[tp[0]], ranges[tp], first=tp not in stored)
-            for tp in existing
-        }
+        stored = await self._stored_unless_rebuilding()
+        try:
+            return {
+                tp: await self._claim(tp, identities[tp[0]], ranges[tp], first=tp not in stored)
+                for tp in existing
+            }
+        finally:  # a rebuild that has begun meanwhile voids the claims, and explains their errors
+            await self._stored_unless_rebuilding()
 
     async def ranges(self, topics: Iterable[TopicIdentity]) -> Mapping[PartitionId, LogRange]:
         """Return the first offset and the high watermark of all partitions."""
@@ -63,6 +93,8 @@ class PartitionClaimer:
     ) -> bool:
         """Return whether any worker of the group has yet to apply records below `ends`."""
         stored = await self._store.stored(self._projection.name)
+        if events_left(stored) is not None:
+            return True
         for tp, end in ends.items():
             found = stored.get(tp)
             if found is None or found.next_offset < end:
@@ -91,14 +123,24 @@ class PartitionClaimer:
         epochs = await asyncio.to_thread(self._logs.leader_epochs, claims)
         return {tp for tp, claim in claims.items() if epochs[tp] != claim.leader_epoch}, identities
 
+    async def _stored_unless_rebuilding(self) -> Mapping[PartitionId, StoredOffset]:
+        stored = await self._store.stored(self._projection.name)
+        if (left := events_left(stored)) is not None:
+            raise BusyError(
+                f"projection {self._projection.name} waits for `bridge projection reset "
+                f"--from-journal`, which has {left} events left",
+                "if that command has failed or was killed, run it again",
+                code="projection-rebuilding",
+            )
+        return stored
+
     async def _claim(
         self, tp: PartitionId, identity: TopicIdentity, log: LogRange, *, first: bool
     ) -> PartitionOwnership:
         earliest = self._projection.start == "earliest-available"
         if first and not earliest and log.start > 0:
-            raise self._records_deleted(
-                tp, 0, log, "start='earliest-available' starts at the first record left"
-            )
+            hint = f"{_FROM_JOURNAL}; start='earliest-available' starts at the first record left"
+            raise self._records_deleted(tp, 0, log, hint)
         key = PartitionKey(self._projection.name, *tp)
         initial = log.start if earliest else 0
         claim = await self._store.claim(key, identity.topic_id, initial)
@@ -108,8 +150,8 @@ class PartitionClaimer:
                 tp,
                 claim.next_offset,
                 log,
-                "the stored offset is left as it is; rebuild the read model under another name, "
-                "or accept the loss as the documentation of projections says",
+                f"the stored offset is left as it is; {_FROM_JOURNAL}, or accept the loss "
+                "as the documentation of projections says",
             )
         await self._require_untruncated(tp, claim, log)
         return replace(claim, leader_epoch=log.leader_epoch)
@@ -139,7 +181,7 @@ class PartitionClaimer:
             f"projection {self._projection.name}: topic {topic} (id {claim.topic_id}) was deleted "
             f"and recreated (id {found.topic_id}): the stored offset {claim.next_offset} belongs "
             "to records that are gone",
-            "rebuild the read model under another name from the current topic",
+            f"{_FROM_JOURNAL}, or without the flag from the current topic",
             code="projection-offsets",
         )
 
@@ -168,6 +210,6 @@ class PartitionClaimer:
         return OperatorError(
             f"projection {self._projection.name}: partition {tp[1]} of topic {tp[0]} has "
             f"lost records below the stored offset {offset}: its log was truncated",
-            "a broker lost acknowledged records; rebuild the read model under another name",
+            f"a broker lost acknowledged records; {_FROM_JOURNAL}",
             code="projection-offsets",
         )

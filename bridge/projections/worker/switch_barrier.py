@@ -115,7 +115,7 @@ class SwitchBarrier:
                 f"{record.topic}[{record.partition}] was overtaken by later events of its entity: "
                 "the topic has had fewer partitions, and no readable cursor records the switch",
                 "grant the ACLs of `bridge acls --role projections`, or reset the topics if the "
-                "cursors were lost; then rebuild the read model under another name",
+                "cursors were lost; then run `bridge projection reset --from-journal`",
                 code="projection-offsets",
             )
 

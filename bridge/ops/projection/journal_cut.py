@@ -1,0 +1,301 @@
+"""Read the events of a journal that precede given offsets of a projection's topics.
+
+Relays and writers may be running or stopped. The selection is exact because of this order:
+
+1. The caller has taken the offsets, and the transactions that were open below them have ended.
+2. Each shard's cursor. Every record below the offsets is from an event before it.
+3. The keys of the journal's rows. Those after their shard's cursor will come from the topics.
+4. The parked and discarded events, which come from the topics or never.
+5. The topics from the offsets to their present ends. They hold all other events that were published
+   since step 1, and those are left to the workers too.
+
+So no event is both applied by the rebuild and read by a worker, and the dedupe state is not needed
+for that. The contents are read after the keys. The relay's reader supplies the commit order, and
+what it does not return is read entity by entity: rows of a journal that is read from a log or has
+no order, and outbox rows that were purged while it ran.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from itertools import count
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.pg_snapshot import GENESIS
+from bridge.core.model.positions import (
+    BackfillPosition,
+    GapsPosition,
+    Position,
+    SequencePosition,
+    WindowPosition,
+)
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.resharding import unfinished
+from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
+from bridge.envelope.records import RowEncoder, TopicFacts
+from bridge.envelope.topic_names import TopicNames
+from bridge.errors import OperatorError, shortened
+from bridge.journals.ports.journal import JournalReader
+from bridge.journals.ports.verify import RowState
+from bridge.journals.registry import open_journal
+from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
+from bridge.kafka.admin.topics import cursor_topic_name
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.consume.ranges import OffsetRanges
+from bridge.kafka.factory import read_parked, topic_names
+from bridge.kafka.record_formats import formatter_of, schema_ids_of
+from bridge.kafka.state.cursors import latest_cursors
+from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages, own_source
+from bridge.ops.audit.progress import ProgressCallback, with_progress
+from bridge.ops.audit.sources import open_source
+from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.projection.spool import EventKey, EventSpool, SpooledEvent
+from bridge.ops.projection.topics import SubscribedTopics
+from bridge.projections.spec import ProjectionSpec
+
+__all__ = ["JournalCut"]
+
+_ATTEMPTS = 5
+"""Tries to use a cursor that a running relay may have outdated: by a new witness, or a purge."""
+
+_STAND_IN = STAND_IN_PREFIX.encode()
+_ANY_SIZE = 2**31 - 1
+
+
+class JournalCut:
+    """Selects and reads the events of one journal.
+
+    Args:
+        cut: its high watermarks are the offsets.
+    """
+
+    def __init__(
+        self,
+        projection: ProjectionSpec,
+        config: Config,
+        journal: str,
+        cut: SubscribedTopics,
+        progress: ProgressCallback,
+    ) -> None:
+        self._projection = projection
+        self._config = config
+        self._name = journal
+        self._journal = config.journals[journal]
+        self._progress = progress
+        self._brokers = brokers_of(config)
+        names = topic_names(config, journal)
+        self._topic_of = {tag: name for tag in projection.tags if (name := names.of_tag(tag))}
+        self._logs = {tp: log for tp, log in cut.logs.items() if tp[0] in self._topic_of.values()}
+        self._accepts_loss = projection.start == "earliest-available"
+
+    def read_into(self, spool: EventSpool) -> None:
+        """Fill a spool and put it in order; blocks.
+
+        Raises:
+            OperatorError: the journal cannot supply all events.
+            BridgeError: the database, the brokers or the schema registry cannot be read.
+        """
+        if not any(log.end for log in self._logs.values()) and not self._cursors():
+            return  # nothing was published yet
+        if self._journal.effective_layout.sequence_nr is None:
+            raise self._refusal(
+                "it is an outbox table, whose rows have no sequence numbers and may be deleted",
+                "rebuild from the topics, without --from-journal",
+            )
+        for shard in range(self._cursor(0).shards):
+            self._add_keys(spool, shard)
+        ledger = read_parked(self._config, self._name, self._brokers.topics, self._brokers.settings)
+        spool.withhold(_withheld(ledger))
+        if not self._accepts_loss and (first := spool.without_start()):
+            raise self._incomplete(f"the first event that it has of an entity is {_shown(first)}")
+        spool.add_later(self._later_records(spool, ledger))
+        self._add_events(spool)
+        if not self._accepts_loss and (unread := spool.first_unread()):
+            raise self._incomplete(f"event {_shown(unread)} was deleted while it was being read")
+        if problem := spool.first_problem():
+            raise self._refusal(f"the published {problem}", "correct its row, and run this again")
+        spool.put_in_order()
+
+    def _cursors(self) -> list[Cursor]:
+        topic = cursor_topic_name(self._config.app, self._name)
+        return latest_cursors(self._brokers.settings, self._brokers.topics, topic)
+
+    def _cursor(self, shard: int) -> Cursor:
+        cursors = {cursor.shard: cursor for cursor in self._cursors()}
+        for cursor in cursors.values():
+            if cursor.resharding is not None:
+                raise unfinished(self._name, cursor.resharding)
+        if shard not in cursors:
+            raise self._refusal(
+                f"shard {shard} has no cursor, so it is unknown which events are published",
+                "start the relay; if its cursors are lost, run `bridge cursors reanchor` first",
+            )
+        return cursors[shard]
+
+    def _add_keys(self, spool: EventSpool, shard: int) -> None:
+        cursor = self._cursor(shard)
+        owns, tags = Shard(shard, cursor.shards).owns, self._topic_of.keys()
+        with closing(open_source(self._config, self._name, cursor)) as source:
+            rows = with_progress(source.rows(), self._progress, f"listing {self._name}", 0)
+            spool.add_keys(
+                (
+                    row.persistence_id,
+                    row.sequence_nr,
+                    row.state != RowState.PENDING
+                    and not (row.tags_known and tags.isdisjoint(row.tags))
+                    and not row.persistence_id.startswith(_STAND_IN),
+                )
+                for row in rows
+                if owns(_text(row.persistence_id))
+            )
+
+    def _later_records(
+        self, spool: EventSpool, ledger: ParkedLedger
+    ) -> Iterator[tuple[bytes, int, str, int]]:
+        """Yield the records after the cut, and check that each earlier one has a row."""
+        for record in read_records(self._brokers.settings, self._spans(), progress=self._progress):
+            if record.key is None or record.sequence_nr is None:
+                continue
+            key, log = (record.key, record.sequence_nr), self._logs.get(record[:2])
+            if log is None or record.offset >= log.end:
+                yield *key, record.topic, record.late
+            elif not spool.has_row(key) and not ledger.has_lost(_text(key[0]), key[1]):
+                raise self._incomplete(f"it lacks event {_shown(key)} of topic {record.topic}")
+
+    def _spans(self) -> OffsetRanges:
+        found = self._brokers.topics.identities(self._topic_of.values())
+        counts = {name: topic.partitions for name, topic in found.items()}
+        spans = read_offset_ranges(self._brokers.settings, counts)
+        if not self._accepts_loss:
+            return spans
+        return {
+            tp: (self._logs[tp].end if tp in self._logs else start, end)
+            for tp, (start, end) in spans.items()
+        }
+
+    def _add_events(self, spool: EventSpool) -> None:
+        config, name = self._config, self._name
+        with ExitStack() as stack:
+            reader = open_journal(config, name, config.relay.page_limits, writes_checkpoint=False)
+            stack.callback(reader.close)
+            schema_ids = schema_ids_of(config, name, read_only=True)
+            if schema_ids is not None:
+                stack.callback(schema_ids.close)
+            source = own_source(config, name).decode()
+            formatter = formatter_of(config, name, source, schema_ids)
+            encoders = {
+                topic: RowEncoder(
+                    TopicNames(app="", journal="", template="", include=(), everything=topic),
+                    source,
+                    limits=config.relay.page_limits.event,
+                    event_times=False,
+                    formatter=formatter,
+                )
+                for topic in self._topic_of.values()
+            }
+            done = 0
+            for rows, is_ordered in self._pages(reader, spool):
+                spool.add_events(self._encoded(rows, done if is_ordered else None, encoders))
+                done += len(rows)
+                self._progress(f"reading {name}", done, 0)
+
+    def _pages(
+        self, reader: JournalReader, spool: EventSpool
+    ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
+        """Yield rows until the spool has all, and whether they are in commit order."""
+        if (start := self._attach(reader)) is not None:
+            for page in all_pages(reader, start, lambda: time.sleep(STALL_PAUSE_S)):
+                yield page.rows, not isinstance(page.window, BackfillPosition)
+        for pid, first, last in spool.unread():
+            following, more = first, True
+            while more and following <= last:
+                rows, more = reader.read_entity(_text(pid), following, last)
+                if not rows:
+                    break
+                yield rows, False
+                following = rows[-1].sequence_nr + 1
+
+    def _attach(self, reader: JournalReader) -> Position | None:
+        """Check that the database is the cursor's; return the beginning of its commit order."""
+        cursor = self._cursor(0)
+        for attempt in count(1):
+            start = self._beginning(cursor.position)
+            try:
+                reader.attach(replace(cursor, position=start or cursor.position))
+                break
+            except OperatorError:
+                failed, cursor = cursor, self._cursor(0)
+                if cursor == failed or attempt == _ATTEMPTS:
+                    raise
+        return start
+
+    def _beginning(self, position: Position) -> Position | None:
+        """Return None for a log, which lacks its start, and has rows as they were first written."""
+        if self._journal.capabilities.reads_log:
+            return None
+        if self._journal.install is not None:
+            return BackfillPosition(by_entity=True)
+        match position:
+            case WindowPosition():
+                return WindowPosition(GENESIS)
+            case GapsPosition():
+                return GapsPosition(0)
+            case SequencePosition():
+                return SequencePosition(0)
+        return None
+
+    def _encoded(
+        self, rows: Sequence[JournalRow], first: int | None, encoders: dict[str, RowEncoder]
+    ) -> Iterator[SpooledEvent]:
+        """Encode each row as the relay does, for the topic of its first subscribed tag."""
+        by_topic: dict[str, list[tuple[SpooledEvent, JournalRow]]] = defaultdict(list)
+        for index, row in enumerate(rows):
+            key = (persistence_id_bytes(row.persistence_id), row.sequence_nr)
+            event = SpooledEvent(
+                key, None if first is None else first + index, row.timestamp_ms, None
+            )
+            if topic := next(filter(None, map(self._topic_of.get, row.tags)), None):
+                by_topic[topic].append((event, row))
+            elif isinstance(row, UnreadableRow) and not row.tags_known:
+                yield event._replace(problem=f"event {_shown(key)} is unreadable: {row.reason}")
+            else:
+                yield event
+        for topic, some in by_topic.items():
+            partitions = max(1, sum(name == topic for name, _ in self._logs))
+            facts = TopicFacts(topic, "", partitions, _ANY_SIZE, -1, NO_LIMIT_MS, NO_LIMIT_MS, True)
+            encoded = encoders[topic].encode([row for _, row in some], {topic: facts}, 0)
+            for (event, _), one in zip(some, encoded, strict=True):
+                yield event._replace(record=next(iter(one.records), None), problem=one.problem)
+
+    def _incomplete(self, evidence: str) -> OperatorError:
+        return self._refusal(
+            f"events were deleted: {evidence}",
+            "restore them, or accept a read model without them with start='earliest-available'",
+        )
+
+    def _refusal(self, why: str, hint: str) -> OperatorError:
+        return OperatorError(
+            f"projection {self._projection.name} cannot be rebuilt from journal {self._name}: {why}",
+            f"nothing was changed; {hint}",
+            code="command-refused",
+        )
+
+
+def _withheld(ledger: ParkedLedger) -> Iterable[tuple[bytes, int, int]]:
+    for entity in ledger.entities.values():
+        pid = persistence_id_bytes(entity.persistence_id)
+        yield from ((pid, first, last) for first, last in entity.waiting)
+    yield from ((persistence_id_bytes(pid), number, number) for pid, number in ledger.discarded)
+
+
+def _text(persistence_id: bytes) -> str:
+    return persistence_id.decode("utf-8", "surrogatepass")
+
+
+def _shown(key: EventKey) -> str:
+    return f"{shortened(repr(key[0].decode(errors='replace')))}/{key[1]}"

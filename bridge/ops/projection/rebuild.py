@@ -1,0 +1,184 @@
+"""`bridge projection reset --from-journal`: apply the journal, and hand over to the workers."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from itertools import groupby, islice
+from typing import TypeVar
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.backoff import Backoff
+from bridge.core.projection.offsets import (
+    EntityKey,
+    IncomingEvent,
+    PartitionKey,
+    PartitionOwnership,
+)
+from bridge.envelope.subscription import Subscription
+from bridge.errors import ConfigError, OperatorError, UnavailableError
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import topic_names
+from bridge.kafka.record_formats import payload_decoder
+from bridge.ops.audit.journal_rows import own_source
+from bridge.ops.audit.progress import ProgressCallback
+from bridge.ops.projection.journal_cut import JournalCut
+from bridge.ops.projection.spool import EventSpool
+from bridge.ops.projection.topics import SubscribedTopics
+from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, new_mark
+from bridge.projections.repairs import Repairs
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.control import PartitionStart
+from bridge.projections.worker.applier import Applier
+from bridge.projections.worker.ports import PartitionId
+
+__all__ = ["Rebuild", "read_journals"]
+
+_log = structlog.get_logger("bridge.projection")
+
+T = TypeVar("T")
+
+_RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
+_HEADS_AT_ONCE = 1_000
+_AGAIN = "run `bridge projection reset --from-journal` again"
+
+
+@contextmanager
+def read_journals(
+    projection: ProjectionSpec, config: Config, cut: SubscribedTopics, progress: ProgressCallback
+) -> Iterator[Mapping[str, EventSpool]]:
+    """Return each journal's events that precede the high watermarks of `cut`; blocks.
+
+    Raises:
+        BridgeError: see `JournalCut.read_into`.
+    """
+    if projection.start == "now":
+        raise ConfigError(
+            f"projection {projection.name} has start='now', so it leaves out earlier events",
+            "remove that argument, or reset it without --from-journal",
+        )
+    cut.require_any()
+    with ExitStack() as stack:
+        spools = {name: stack.enter_context(EventSpool()) for name in config.journals}
+        brokers_of(config).topics.await_visible(cut.ids)
+        for name, spool in spools.items():
+            JournalCut(projection, config, name, cut, progress).read_into(spool)
+        yield spools
+
+
+class _JournalSubscription(Subscription):
+    """Also knows the journal of an offset row that stands for one."""
+
+    def journal_of(self, topic: str) -> str:
+        return topic.removeprefix(JOURNAL_PREFIX)
+
+
+class Rebuild:
+    """One run of the command. It applies a journal as a worker applies a partition.
+
+    Args:
+        cut: its high watermarks are where the workers go on.
+    """
+
+    def __init__(
+        self, projection: ProjectionSpec, config: Config, repairs: Repairs, cut: SubscribedTopics
+    ) -> None:
+        self._projection = projection
+        self._name = projection.name
+        self._store = projection.store
+        self._config = config
+        self._repairs = repairs
+        self._cut = cut
+        self._mark = new_mark()
+        names = {journal: topic_names(config, journal) for journal in config.journals}
+        subscription = _JournalSubscription(projection.tags, names)
+        self._applier = Applier(projection, subscription, _pause, None, payload_decoder(config))
+
+    async def run(self, spools: Mapping[str, EventSpool], progress: ProgressCallback) -> None:
+        """Reset the projection, apply the events, and let the workers go on.
+
+        Raises:
+            OperatorError: an event has failed, or another reset has taken over.
+            BridgeError: the reset itself has failed, or the read model is misconfigured.
+        """
+        starts = {
+            tp: PartitionStart(self._mark + self._cut.ids[tp[0]], log.end)
+            for tp, log in self._cut.logs.items()
+        }
+        for name, spool in spools.items():
+            starts[JOURNAL_PREFIX + name, 0] = PartitionStart(self._mark, -spool.count)
+        await self._repairs.reset(self._cut.by_tag, starts)
+        for name, spool in spools.items():
+            await self._retrying(partial(self._apply, name, spool, progress))
+            await self._retrying(partial(self._remember, name, spool))
+        await self._retrying(partial(self._repairs.control.end_rebuild, self._name, self._mark))
+        if events_left(await self._retrying(partial(self._store.stored, self._name))) is not None:
+            raise self._taken_over()
+
+    async def _apply(self, journal: str, spool: EventSpool, progress: ProgressCallback) -> None:
+        claim: PartitionOwnership | None = await self._claim((JOURNAL_PREFIX + journal, 0))
+        while claim is not None and claim.next_offset < 0:
+            progress(f"applying {journal}", spool.count + claim.next_offset, spool.count)
+            records = spool.records(claim.next_offset, self._applier.fetch_records)
+            try:
+                claim = await self._applier.apply(claim, records)
+            except OperatorError as e:
+                raise OperatorError(
+                    e.what,
+                    "the read model is incomplete, and its workers wait: correct the handler or "
+                    f"set on_error='dead_letter', and {_AGAIN}",
+                    code=e.code,
+                ) from e.__cause__
+        if claim is None:
+            raise ClaimLostError
+
+    async def _remember(self, journal: str, spool: EventSpool) -> None:
+        """Store the dedupe state that the topics would have left, which `wait_for` also reads."""
+        source = own_source(self._config, journal).decode()
+        for tp, heads in groupby(spool.heads(), lambda head: head[:2]):
+            if tp not in self._cut.logs:
+                continue  # the topic was deleted
+            claim = await self._claim(tp)
+            while some := list(islice(heads, _HEADS_AT_ONCE)):
+                seen = [
+                    IncomingEvent(EntityKey(source, pid), number, False, claim.next_offset - 1)
+                    for *_, pid, number in some
+                ]
+                async with self._store.advance(claim, claim.next_offset, seen):
+                    pass
+
+    async def _claim(self, tp: PartitionId) -> PartitionOwnership:
+        stored = (await self._store.stored(self._name)).get(tp)
+        if stored is not None and self._mark in stored.topic_id:
+            # If a reset has deleted the row since, it comes back without a mark.
+            claim = await self._store.claim(PartitionKey(self._name, *tp), "", 0)
+            if claim.topic_id == stored.topic_id:
+                return claim
+        raise self._taken_over()
+
+    async def _retrying(self, step: Callable[[], Awaitable[T]]) -> T:
+        failures = 0
+        while True:
+            try:
+                return await step()
+            except ClaimLostError:  # the next claim shows why
+                await _pause(_RETRY_PAUSE.first_ms)
+            except UnavailableError as e:
+                failures += 1
+                _log.warning("unavailable", projection=self._name, code=e.code, error=e.what)
+                await _pause(_RETRY_PAUSE.delay_ms(failures))
+
+    def _taken_over(self) -> OperatorError:
+        return OperatorError(
+            f"projection {self._name} was reset again, so this rebuild has stopped",
+            "`bridge projection status` shows the progress of the later one",
+            code="command-refused",
+        )
+
+
+async def _pause(ms: float) -> bool:
+    await asyncio.sleep(ms / 1000)
+    return False
