@@ -59,6 +59,7 @@ ErrorCode = Literal[
     "database-unavailable",
     "database-standbys",
     "registry-unavailable",
+    "handler-unavailable",
     "journal-stalled",
     "shard-stalled",
     "check-overdue",
@@ -94,6 +95,7 @@ ErrorCode = Literal[
     "command-refused",
     "projection-handler",
     "projection-offsets",
+    "projection-stores",
     "projection-tags",
     "operator",
     # Exit code 70

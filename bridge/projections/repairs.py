@@ -11,7 +11,14 @@ from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import ClaimLostError, is_transient
+from bridge.projections.stores.base import (
+    BatchLocks,
+    ClaimLostError,
+    ConflictError,
+    is_conflict,
+    is_transient,
+    locks_of,
+)
 from bridge.projections.stores.control import (
     DeadLetter,
     PartitionFailure,
@@ -56,13 +63,18 @@ class Repairs:
             OperatorError: `on_reset` failed; nothing was changed.
         """
         on_reset = self._projection.on_reset
+        is_outside = self._projection.delivery == "at_least_once"
+        locks = locks_of(self._store) if is_outside else BatchLocks()
         resetter = on_reset and Deliverer(self._projection, on_reset)
         while True:
             try:
-                async with self.control.reset(self._name, topics, starts) as tx:
+                async with (
+                    locks.no_delivery(self._name),
+                    self.control.reset(self._name, topics, starts) as tx,
+                ):
                     if resetter:
                         await resetter.call_with_transaction(tx)
-            except RepeatBatchError:
+            except (RepeatBatchError, ConflictError):
                 continue
             except BridgeError:
                 raise
@@ -113,11 +125,13 @@ class Repairs:
             try:
                 async with self.control.take(self._name, letter) as tx:
                     await self._deliverer.deliver([letter.event], tx)
-            except (ClaimLostError, RepeatBatchError):
+            except (ClaimLostError, ConflictError, RepeatBatchError):
                 continue
             except BridgeError:
                 raise
             except Exception as e:  # noqa: BLE001 - the handler's, or a constraint at the commit
+                if isinstance(e, HandlerFailedError) and is_conflict(self._store, e.error):
+                    continue
                 cause = cause_of(self._users_error(e))
                 with suppress(UnavailableError):
                     await self.control.set_error(self._name, letter, cause)
@@ -141,7 +155,7 @@ class Repairs:
         """Return the error of the user's function; raise `UnavailableError` if it is transient."""
         cause = error.error if isinstance(error, HandlerFailedError) else error
         if is_transient(self._store, cause):
-            what = f"read model: {cause_of(cause)}"
+            what = f"projection {self._name}: {cause_of(cause)}"
             raise UnavailableError(what, "run this again", code="database-unavailable") from cause
         return cause
 

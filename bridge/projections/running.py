@@ -19,8 +19,9 @@ class ProjectionHealth:
     """The state of a running projection, for an application's own probes.
 
     Attributes:
-        state: ``unavailable`` while it retries a server, and ``restarting`` from a failure until a
-            later worker has caught up or has run for a minute.
+        state: ``unavailable`` while it retries a server, its handler hangs or its workers use
+            different databases, and ``restarting`` from a failure until a later worker has caught
+            up or has run for a minute.
         error: the cause of these two states.
         restarts: how often it has been restarted.
     """

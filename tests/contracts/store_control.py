@@ -9,7 +9,7 @@ import pytest
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.envelope.inbound import Event
-from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.base import ClaimLostError, ConflictError, is_conflict
 from bridge.projections.stores.control import (
     DeadLetter,
     PartitionFailure,
@@ -203,8 +203,11 @@ class StoreControlContract:
             claim = await one.claim(key)
 
             async def follow() -> bool:
-                async with one.store.advance(claim, 2, ()) as tx:
-                    return await one.control.add_dead_letters(tx, "totals", [letter(2, key=key)])
+                with suppress(ConflictError):  # the batch is repeated then, too
+                    async with one.store.advance(claim, 2, ()) as tx:
+                        later = [letter(2, key=key)]
+                        return await one.control.add_dead_letters(tx, "totals", later)
+                return False
 
             async with other.control.take("totals", await first_letter(other)):
                 following = asyncio.create_task(follow())
@@ -310,7 +313,7 @@ class StoreControlContract:
         play(subject, act)
 
     def test_resets_finish_beside_busy_workers(self, subject: ReadModelSubject) -> None:
-        """A deadlock would raise, and a starved reset would never return."""
+        """A deadlock would raise in the reset, and a starved one would never return."""
         keys = [KEY._replace(partition=partition) for partition in range(3)]
 
         async def act(one: ContractWorker, other: ContractWorker) -> None:
@@ -325,8 +328,12 @@ class StoreControlContract:
                             await one.store.known(key, [entity])
                             at = claim.next_offset
                             event = IncomingEvent(entity, at + 1, False, at)
-                            claim = await one.move(claim, at + 1, event)
-                            moved.set()
+                            try:
+                                claim = await one.move(claim, at + 1, event)
+                                moved.set()
+                            except Exception as e:  # all write the same row
+                                if not is_conflict(one.store, e):
+                                    raise
                             await asyncio.sleep(0)
 
             async with asyncio.TaskGroup() as workers:

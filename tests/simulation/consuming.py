@@ -124,7 +124,10 @@ class SimConsumer:
         return fetched
 
     def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
-        """Do nothing: no worker reads the group's offsets."""
+        """Do nothing: the group's offsets only show whether workers share their store."""
+
+    async def mirrored(self, place: PartitionId) -> int | None:  # noqa: ARG002
+        return None
 
     async def position(self, place: PartitionId) -> int | None:
         return self._positions.get(place)

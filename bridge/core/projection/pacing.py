@@ -11,18 +11,26 @@ TARGET_S = 0.5
 batch's work is lost if that takes too long.
 """
 
+_WAVES = 4
+"""A batch ends with its slowest call, and an entity's events run one after the other."""
+
 
 class BatchSizer:
-    """Starts at one event and doubles while batches are fast."""
+    """Starts small and doubles while batches are fast.
 
-    def __init__(self, max_events: int) -> None:
+    Args:
+        concurrency: how many events are applied at once. A batch has enough to keep them busy.
+    """
+
+    def __init__(self, max_events: int, concurrency: int = 1) -> None:
         self._max_events = max_events
-        self.events = 1
+        self._min_events = min(max_events, 1 if concurrency == 1 else concurrency * _WAVES)
+        self.events = self._min_events
 
     def took(self, events: int, seconds: float) -> None:
         """Adjust the size after a batch of `events` that took `seconds`."""
         if seconds > TARGET_S:
-            self.events = max(1, min(self.events, int(events * TARGET_S / seconds)))
+            self.events = max(self._min_events, min(self.events, int(events * TARGET_S / seconds)))
         elif events >= self.events:
             self.events = min(self._max_events, self.events * 2)
 

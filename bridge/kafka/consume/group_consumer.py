@@ -43,7 +43,7 @@ class RebalanceListener(Protocol):
 
 
 class GroupConsumer:
-    """A group member that never uses the group's offsets; the caller seeks every partition.
+    """A group member that never starts at the group's offsets; the caller seeks every partition.
 
     Args:
         check_crcs: False only for librdkafka's mock cluster, whose control batches have no CRC.
@@ -144,6 +144,14 @@ class GroupConsumer:
         """Have offsets committed to the group within a second, for lag dashboards."""
         self._offsets = offsets
 
+    async def mirrored(self, tp: PartitionId) -> int | None:
+        """Return the group's offset; None if it has none, or does not answer soon."""
+        offset: int | None = None
+        with suppress(KafkaError, TimeoutError):
+            async with asyncio.timeout(_POSITION_S):
+                offset = await self._consumer.committed(TopicPartition(*tp))
+        return offset
+
     async def _keep_mirroring(self) -> None:
         while True:
             await asyncio.sleep(_MIRROR_EVERY_S)
@@ -152,7 +160,9 @@ class GroupConsumer:
     async def _commit_mirror(self) -> None:
         assigned = set(self.assigned())
         offsets = {tp: offset for tp, offset in self._offsets.items() if tp in assigned}
-        if offsets and offsets != self._mirrored:
+        if not offsets:
+            self._mirrored = {}  # another member may commit meanwhile
+        elif offsets != self._mirrored:
             with suppress(KafkaError, TimeoutError):  # the next attempt comes soon
                 async with asyncio.timeout(_MIRROR_EVERY_S):
                     await self._consumer.commit({TopicPartition(*p): o for p, o in offsets.items()})

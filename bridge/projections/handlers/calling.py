@@ -38,12 +38,12 @@ class HandlerCaller:
         self._wraps_async = is_async(handler)
         self._returned_awaitable = False
 
-    async def without_transaction(self, event: Event) -> None:
-        """Apply an event for ``at_least_once``."""
+    async def without_transaction(self, *arguments: object) -> None:
+        """Apply an event for ``at_least_once``, or call a hook."""
         if self._is_async:
-            await finish(self._handler(event))
+            await finish(self._handler(*arguments))
         else:  # A blocking handler must not stop the consumer's heartbeats.
-            await finish(await call_on_thread(self._handler, event))
+            await finish(await call_on_thread(self._handler, *arguments))
 
     async def in_transaction(self, event: Event, tx: Any) -> None:
         """Apply an event for ``exactly_once``.

@@ -6,8 +6,8 @@ Each batch's transaction starts by updating the offset, on condition that epoch 
 unchanged. For a former owner that update matches no row, and its transaction rolls back.
 """
 
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from bridge.core.projection.offsets import (
@@ -21,13 +21,21 @@ from bridge.core.projection.offsets import (
 from bridge.errors import UnavailableError
 
 __all__ = [
+    "BatchLocks",
     "BusyError",
     "ClaimLostError",
     "CommitFailedError",
+    "ConflictError",
     "GuardedStore",
     "HandlerMisuseError",
     "OffsetStore",
+    "OutageError",
+    "causes",
+    "is_conflict",
+    "is_duplicate",
+    "is_outage",
     "is_transient",
+    "locks_of",
     "opened",
 ]
 
@@ -42,8 +50,19 @@ class HandlerMisuseError(Exception):
     """A handler did something that would lose its effects. The message quotes no event."""
 
 
+class OutageError(Exception):
+    """Raise this in a handler if a service that it needs is down.
+
+    The event is tried again without a limit. It uses no attempt, and becomes no dead letter.
+    """
+
+
 class BusyError(UnavailableError):
     """The database responds, but a statement met a deadlock or waited too long for a lock."""
+
+
+class ConflictError(BusyError):
+    """The transaction was rolled back in favour of a concurrent one, so it can be repeated."""
 
 
 class CommitFailedError(UnavailableError):
@@ -60,6 +79,22 @@ class GuardedStore(Protocol):
         Args:
             failed: the handler raised.
         """
+
+
+class BatchLocks:
+    """The optional attribute `locks` of an open store. This class itself locks nothing."""
+
+    def turn(self, key: PartitionKey) -> AbstractAsyncContextManager[object]:  # noqa: ARG002
+        """Keep the batches of the projection's other partitions out of the block."""
+        return nullcontext()
+
+    def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[object]:  # noqa: ARG002
+        """Enclose the calls of an ``at_least_once`` handler. May raise ClaimLostError first."""
+        return nullcontext()
+
+    def no_delivery(self, projection: str) -> AbstractAsyncContextManager[object]:  # noqa: ARG002
+        """Enclose a reset: wait for each `delivery`, and let none begin."""
+        return nullcontext()
 
 
 class OffsetStore(Protocol[Tx_co]):
@@ -121,7 +156,43 @@ async def opened(store: OffsetStore[Any]) -> AsyncIterator[None]:
 def is_transient(store: object, error: BaseException) -> bool:
     """Return whether an error is no fault of an event: a deadlock, a busy lock, a lost connection.
 
-    A store tells by its optional method `is_transient(error)`.
+    A store tells by its optional method `is_transient(error)`, and a handler by `OutageError`.
     """
-    classify = getattr(store, "is_transient", None)
+    return _says(store, "is_transient", error) or is_outage(error) or is_conflict(store, error)
+
+
+def is_outage(error: BaseException) -> bool:
+    """Return whether a handler has raised `OutageError`, or another error from it."""
+    if isinstance(error, BaseExceptionGroup):  # from a TaskGroup
+        return all(map(is_outage, error.exceptions))
+    return any(isinstance(cause, OutageError) for cause in causes(error))
+
+
+def is_conflict(store: object, error: BaseException) -> bool:
+    """Return whether a transaction has lost to a concurrent one, by the optional `is_conflict`."""
+    return isinstance(error, ConflictError) or _says(store, "is_conflict", error)
+
+
+def is_duplicate(store: object, error: BaseException) -> bool:
+    """Return whether a key was refused as a duplicate, by the optional `is_duplicate`."""
+    return _says(store, "is_duplicate", error)
+
+
+def locks_of(store: object) -> BatchLocks:
+    """Return the locks of an open store."""
+    return getattr(store, "locks", None) or BatchLocks()
+
+
+def causes(error: BaseException) -> Iterator[BaseException]:
+    """Yield an error, and those that it was raised from."""
+    seen: list[BaseException] = []
+    cause: BaseException | None = error
+    while cause is not None and cause not in seen:
+        yield cause
+        seen.append(cause)
+        cause = cause.__cause__
+
+
+def _says(store: object, method: str, error: BaseException) -> bool:
+    classify = getattr(store, method, None)
     return classify is not None and bool(classify(error))

@@ -2,7 +2,7 @@
 
 It is optional, so that a store written for version 0.1.0 still runs a projection. Every method
 raises the errors of `OffsetStore`. An argument `tx` is a transaction that the same store has
-opened, before any handler has used it.
+opened, and that no handler is using.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -45,7 +45,7 @@ class DeadLetter:
     Attributes:
         error: why it failed; None if it only waits for an earlier event of its entity.
         at_ms: when it was stored, in Unix ms.
-        id: assigned by the store; an entity's dead letters are applied in its order.
+        id: assigned by the store, in ascending order.
     """
 
     event: Event
@@ -142,7 +142,7 @@ class StoreControl(Protocol):
         """Return the entities that have dead letters, the longest waiting first."""
 
     async def first_dead_letter(self, projection: str, entity: EntityKey) -> DeadLetter | None:
-        """Return the dead letter that an entity has to apply next."""
+        """Return an entity's dead letter with the lowest sequence number, whatever its topic."""
 
     def take(self, projection: str, letter: DeadLetter) -> AbstractAsyncContextManager[Any]:
         """Open a transaction like that of `advance`, which deletes an entity's first dead letter.

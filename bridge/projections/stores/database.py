@@ -8,15 +8,17 @@ from contextlib import (
     asynccontextmanager,
     contextmanager,
     nullcontext,
+    suppress,
 )
 from typing import Any, Final
 
-from sqlalchemy import URL, Connection, StaticPool, event
+from sqlalchemy import URL, Connection, StaticPool, event, func, update
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.drivers.failures import mark_reached, was_reached
 from bridge.errors import ConfigError
+from bridge.projections.stores.base import ClaimLostError, ConflictError
 from bridge.projections.stores.dialects.base import StoreDialect
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
@@ -27,10 +29,18 @@ from bridge.projections.stores.errors import (
     translate_commit_errors,
     translate_errors,
 )
-from bridge.projections.stores.tables import ProjectionTables
+from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import TransactionGuard
 
-__all__ = ["ReadModelDatabase", "guard_of"]
+__all__ = ["COMMITTED_EARLY", "ReadModelDatabase", "guard_of"]
+
+COMMITTED_EARLY: Final = "committed-early:"
+"""Precedes the topic id of a row of offsets while a handler runs whose commit cannot be refused.
+
+Others see it only if the handler has committed, whether or not its process lives to report that.
+"""
+
+_Step = Callable[[AsyncConnection], Awaitable[None]]
 
 _DIALECTS: Final[Mapping[str, type[StoreDialect]]] = {
     "postgresql": PostgresStoreDialect,
@@ -51,7 +61,13 @@ class ReadModelDatabase:
         SetupError: the driver is missing.
     """
 
-    def __init__(self, given: AsyncEngine | URL, tables: ProjectionTables, max_idle_s: float):
+    def __init__(
+        self,
+        given: AsyncEngine | URL,
+        tables: ProjectionTables,
+        max_idle_s: float,
+        isolation_level: str | None = None,
+    ) -> None:
         name = given.get_backend_name() if isinstance(given, URL) else given.dialect.name
         if name not in _DIALECTS:
             raise ConfigError(
@@ -62,7 +78,9 @@ class ReadModelDatabase:
         self._engine = engine = new_engine(given) if isinstance(given, URL) else given
         self.tables = tables
         self.dialect = _DIALECTS[name](tables, engine.dialect)
-        self._max_idle_s = max_idle_s
+        self.max_idle_s = max_idle_s
+        self.name = engine.dialect.name
+        self._isolation_level = isolation_level
         self._is_pooled: bool | None = None
         self._turn: AbstractAsyncContextManager[None] = nullcontext()
         if not event.contains(engine.sync_engine, "handle_error", _note_error):
@@ -84,6 +102,9 @@ class ReadModelDatabase:
                         "create it without isolation_level=AUTOCOMMIT: effect and offset commit "
                         "together",
                     )
+                is_strictest = await connection.get_isolation_level() == "SERIALIZABLE"
+                if is_strictest and self._isolation_level is None:
+                    self._isolation_level = "SERIALIZABLE"
                 self._is_pooled = await _is_behind_pooler(connection)
 
     async def disconnect(self) -> None:
@@ -101,45 +122,101 @@ class ReadModelDatabase:
     @asynccontextmanager
     async def locking(self, doing: str, lock_wait_s: int) -> AsyncIterator[AsyncConnection]:
         """Open a READ COMMITTED transaction that limits its lock waits and its idle time."""
-        async with self.transaction(doing) as connection:
-            guard = await self._begin(connection, lock_wait_s)
-            yield connection
-            await guard.commit()
+        with translate_errors(doing):
+            async with self._begun(lock_wait_s) as (connection, guard):
+                yield connection
+                await guard.commit()
 
     @asynccontextmanager
     async def guarded(
         self,
         doing: str,
-        prepare: Callable[[AsyncConnection], Awaitable[None]],
+        offsets: Mapping[str, object],
+        *,
+        prepare: _Step | None = None,
+        record: _Step | None = None,
         lock_wait_s: int | None = None,
     ) -> AsyncIterator[AsyncConnection]:
-        """Open a transaction for handlers, whose errors pass through. `prepare` runs first."""
-        async with AsyncExitStack() as transaction:
-            with translate_errors(doing):
-                connection = await transaction.enter_async_context(self._connection())
-                guard = await self._begin(connection, lock_wait_s)
+        """Open a transaction for handlers, whose errors pass through.
+
+        Args:
+            offsets: column values of its rows of offsets. Without `prepare`, a row must match.
+            prepare: runs first.
+            record: stores that events are applied. It runs last if handlers could commit it.
+        """
+
+        async def start(transaction: AsyncExitStack) -> tuple[AsyncConnection, TransactionGuard]:
+            connection, guard = await transaction.enter_async_context(self._begun(lock_wait_s))
+            if prepare is not None:
                 await prepare(connection)
-                _guards[connection.sync_connection] = guard
-                transaction.callback(_guards.pop, connection.sync_connection)
-                transaction.push_async_callback(guard.stop)
-                await guard.start()
+            if not guard.refuses_commits:
+                if not await self._mark(connection, offsets) and prepare is None:
+                    raise ClaimLostError
+            elif record is not None:
+                await record(connection)
+            _guards[connection.sync_connection] = guard
+            transaction.callback(_guards.pop, connection.sync_connection)
+            transaction.push_async_callback(guard.stop)
+            await guard.start()
+            return connection, guard
+
+        while True:
+            # A row that was changed while this waited for it is seen only by a new snapshot.
+            with suppress(ConflictError), translate_errors(doing):
+                async with AsyncExitStack() as starting:
+                    connection, guard = await start(starting)
+                    transaction = starting.pop_all()
+                break
+        async with transaction:
             yield connection
             with translate_commit_errors():
                 await guard.confirm()
                 await guard.stop()
+            if not guard.refuses_commits:
+                with translate_errors(doing):
+                    await self._unmark(connection, offsets)
+                    if record is not None:
+                        await record(connection)
+            with translate_commit_errors():
                 await guard.commit()
 
-    async def _begin(self, connection: AsyncConnection, wait_s: int | None) -> TransactionGuard:
-        guard = self.dialect.guard(connection, await _driver(connection), self._max_idle_s)
-        await guard.begin(wait_s)
-        return guard
+    async def _mark(self, connection: AsyncConnection, values: Mapping[str, object]) -> bool:
+        table = self.tables.offsets
+        change = update(table).values(topic_id=func.concat(COMMITTED_EARLY, table.c.topic_id))
+        return (await connection.execute(change.where(*matching(table, **values)))).rowcount > 0
+
+    async def _unmark(self, connection: AsyncConnection, values: Mapping[str, object]) -> None:
+        table, key = self.tables.offsets, {c: v for c, v in values.items() if c != "topic_id"}
+        rest = func.substring(table.c.topic_id, len(COMMITTED_EARLY) + 1)
+        is_marked = table.c.topic_id.startswith(COMMITTED_EARLY)
+        change = update(table).where(*matching(table, **key), is_marked)
+        await connection.execute(change.values(topic_id=rest))
 
     @asynccontextmanager
-    async def _connection(self) -> AsyncIterator[AsyncConnection]:
+    async def _begun(
+        self, lock_wait_s: int | None
+    ) -> AsyncIterator[tuple[AsyncConnection, TransactionGuard]]:
+        """Begin at the handlers' isolation level; with `lock_wait_s`, at READ COMMITTED.
+
+        There a statement sees the work of the transactions that it has waited for.
+        """
+        level = self._isolation_level or self.dialect.isolation_level
+        level = level if lock_wait_s is None else "READ COMMITTED"
+        async with self._connection(level) as connection:
+            guard = self.dialect.guard(connection, await _driver(connection), self.max_idle_s)
+            await guard.begin(lock_wait_s, level)
+            yield connection, guard
+
+    @asynccontextmanager
+    async def _connection(self, level: str | None = None) -> AsyncIterator[AsyncConnection]:
         """Commit after the block, or roll back. A failed rollback does not hide its cause."""
         failure: BaseException | None = None
         try:
-            async with self._turn, self._engine.begin() as connection:
+            async with self._turn, AsyncExitStack() as stack:
+                connection = await stack.enter_async_context(self._engine.connect())
+                if level is not None:
+                    await self.dialect.isolate(connection, level)
+                await stack.enter_async_context(connection.begin())
                 try:
                     if self._is_pooled:  # prepared statements would leak into other sessions
                         (await _driver(connection)).prepare_threshold = None

@@ -16,12 +16,14 @@ from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 from bridge.drivers.engines import MYSQL_PACKAGES, connection_error
 from bridge.drivers.failures import Refusal, network_error, outage, refused
 from bridge.errors import BridgeError, SetupError, UnavailableError
-from bridge.projections.stores.base import BusyError, CommitFailedError
+from bridge.projections.stores.base import BusyError, CommitFailedError, ConflictError, causes
 from bridge.redact import redact
 
 __all__ = [
     "code_of",
     "is_busy",
+    "is_conflict",
+    "is_duplicate",
     "is_gone",
     "is_protocol_error",
     "is_transient",
@@ -29,12 +31,11 @@ __all__ = [
     "translate_errors",
 ]
 
-_BUSY: Final = (
-    *("40001", "40P01", "55P03"),  # serialization failure, deadlock, lock time-out
-    *("mysql 1020", "mysql 1205", "mysql 1213"),  # row changed since the snapshot, and the same
-    *("mysql 1613", "mysql 1614"),  # an XA transaction was rolled back for these
-    *("SQLITE_BUSY", "SQLITE_LOCKED"),
-)
+_CONFLICT: Final = ("40001", "40P01", "mysql 1020", "mysql 1213")
+"""A row has changed since the snapshot, or a deadlock."""
+
+_BUSY: Final = (*_CONFLICT, "55P03", "mysql 1205", "SQLITE_BUSY", "SQLITE_LOCKED")
+_DUPLICATE: Final = ("23505", "mysql 1062")
 
 _SESSION_ENDED: Final = (
     *("57P", "25P03"),  # by an administrator, a crash or an idle time-out
@@ -65,6 +66,16 @@ def is_busy(error: BaseException) -> bool:
     return code_of(error).startswith(_BUSY)
 
 
+def is_conflict(error: BaseException) -> bool:
+    """Return whether an error, or one of its causes, is a deadlock or a serialization failure."""
+    return any(code_of(cause) in _CONFLICT for cause in causes(error))
+
+
+def is_duplicate(error: BaseException) -> bool:
+    """Return whether a server has refused a key, which a concurrent batch may just have added."""
+    return any(code_of(cause) in _DUPLICATE for cause in causes(error))
+
+
 def is_gone(error: BaseException) -> bool:
     """Return whether the connection is broken, so that its transaction is rolled back."""
     if isinstance(error, PendingRollbackError):
@@ -81,15 +92,11 @@ def is_protocol_error(error: BaseException) -> bool:
 
 def is_transient(error: BaseException) -> bool:
     """Return whether an error, or one of its causes, is a lock conflict or a lost connection."""
-    seen: list[BaseException] = []
-    cause: BaseException | None = error
-    while cause is not None and cause not in seen:
+    for cause in causes(error):
         if code_of(cause) == _PACKET_TOO_LARGE:  # it ends the connection at every attempt
             return False
         if is_busy(cause) or is_gone(cause):
             return True
-        seen.append(cause)
-        cause = cause.__cause__
     return False
 
 
@@ -138,7 +145,8 @@ def _translated(error: Exception, doing: str, *, reached: bool) -> BridgeError |
         return None
     what, code = f"read model: {doing}: {_reason(error)}", code_of(error)
     if is_busy(error):
-        return BusyError(what, "another transaction holds a lock", code="database-unavailable")
+        busy = ConflictError if is_conflict(error) else BusyError
+        return busy(what, "another transaction holds a lock", code="database-unavailable")
     if found := connection_error(_origin(error), what, reached=reached) or _refusal(error, what):
         return found
     is_outage = (

@@ -1,5 +1,7 @@
 """An in-memory read model for tests of handlers. It passes the same contract as `SqlStore`."""
 
+import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from copy import copy
@@ -16,13 +18,15 @@ from bridge.core.projection.offsets import (
     StoredOffset,
     eviction_offset,
 )
-from bridge.projections.stores.base import BusyError, ClaimLostError
+from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError, ConflictError
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.stores.memory_control import MemoryControl
 
 __all__ = ["MemoryStore"]
 
 _CONTAINERS = (dict, list, set)
+_ABSENT = object()
+_POLL_S = 0.01
 
 
 class _Applied(NamedTuple):
@@ -33,11 +37,34 @@ class _Applied(NamedTuple):
     offset: int
 
 
+class _MemoryLocks(BatchLocks):
+    """Polls, because a store may be used by one event loop after another."""
+
+    def __init__(self, require: Callable[[PartitionOwnership], None]) -> None:
+        self._require = require
+        self._deliveries: Counter[str] = Counter()
+        self._resets: Counter[str] = Counter()
+
+    @asynccontextmanager
+    async def delivery(self, claim: PartitionOwnership) -> AsyncIterator[None]:
+        await _until_none(self._resets, claim.key.projection)
+        self._require(claim)
+        with _counted(self._deliveries, claim.key.projection):
+            yield
+
+    @asynccontextmanager
+    async def no_delivery(self, projection: str) -> AsyncIterator[None]:
+        with _counted(self._resets, projection):
+            await _until_none(self._deliveries, projection)
+            yield
+
+
 class MemoryStore:
     """Offsets and a read model that live as long as this object.
 
     A handler's transaction is a dictionary: a copy of `rows`, and of the dictionaries, lists and
-    sets in it. Its changes reach `rows` at the commit; other partitions may commit meanwhile.
+    sets in it. Its changes reach `rows` at the commit; it is repeated if another has
+    changed one of those keys meanwhile.
 
     Attributes:
         rows: the read model as committed.
@@ -52,6 +79,7 @@ class MemoryStore:
         self._at_commit: dict[int, list[Callable[[], object]]] = {}
         self._resetting: set[str] = set()
         self.control = MemoryControl(self)
+        self.locks = _MemoryLocks(self._require)
 
     async def open(self) -> None:
         """Do nothing."""
@@ -174,9 +202,18 @@ class MemoryStore:
             raise ClaimLostError
 
     def _write(self, before: Mapping[Any, Any], after: Mapping[Any, Any]) -> None:
-        for key in before.keys() - after.keys():
-            self.rows.pop(key, None)
+        deleted = before.keys() - after.keys()
         changed = {k: v for k, v in after.items() if k not in before or _differs(before[k], v)}
+        if any(
+            self.rows.get(k, _ABSENT) is not before.get(k, _ABSENT) for k in {*deleted, *changed}
+        ):
+            raise ConflictError(
+                "read model: another transaction has changed the same key",
+                "repeat this one",
+                code="database-unavailable",
+            )
+        for key in deleted:
+            del self.rows[key]
         self.rows.update(changed)
 
     def _remember(self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]) -> None:
@@ -215,3 +252,17 @@ def _copied(value: Any) -> Any:
 
 def _differs(before: object, after: object) -> bool:
     return before != after if isinstance(before, _CONTAINERS) else before is not after
+
+
+async def _until_none(counts: Counter[str], projection: str) -> None:
+    while counts[projection]:
+        await asyncio.sleep(_POLL_S)
+
+
+@contextmanager
+def _counted(counts: Counter[str], projection: str) -> Iterator[None]:
+    counts[projection] += 1
+    try:
+        yield
+    finally:
+        counts[projection] -= 1

@@ -1,9 +1,11 @@
 """The tags, failures and dead letters of a `MemoryStore`."""
 
+from bisect import insort
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from dataclasses import replace
 from itertools import count
+from operator import attrgetter
 from typing import Any, Protocol
 
 from bridge.core.projection.offsets import EntityKey, PartitionKey, StoredOffset
@@ -19,6 +21,8 @@ from bridge.projections.stores.control import (
 )
 
 __all__ = ["MemoryControl"]
+
+_sequence_nr = attrgetter("event.sequence_nr")
 
 
 class _Store(Protocol):
@@ -88,14 +92,15 @@ class MemoryControl:
         def add() -> None:
             for letter in letters:
                 queue = self._letters.setdefault((projection, entity_of(letter.event)), [])
-                queue.append(replace(letter, id=next(self._ids)))
+                insort(queue, replace(letter, id=next(self._ids)), key=_sequence_nr)
 
         self._store.at_commit(tx, add)
         return True
 
     async def waiting(self, projection: str) -> Sequence[WaitingEntity]:
         queues = (queue for key, queue in self._letters.items() if key[0] == projection)
-        return sorted((WaitingEntity(q[0], len(q)) for q in queues), key=lambda one: one.first.id)
+        oldest_first = sorted(queues, key=lambda queue: min(letter.id for letter in queue))
+        return [WaitingEntity(queue[0], len(queue)) for queue in oldest_first]
 
     async def first_dead_letter(self, projection: str, entity: EntityKey) -> DeadLetter | None:
         return next(iter(self._letters.get((projection, entity), ())), None)

@@ -4,7 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import Self
+from typing import Literal, Self, get_args
 
 import structlog
 from sqlalchemy import URL, Connection, bindparam, delete, select, update
@@ -20,14 +20,15 @@ from bridge.core.projection.offsets import (
     eviction_offset,
 )
 from bridge.errors import ConfigError, OperatorError
-from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError
 from bridge.projections.stores.control import StoreControl
-from bridge.projections.stores.database import ReadModelDatabase, guard_of
+from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, guard_of
 from bridge.projections.stores.dialects.base import HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url
-from bridge.projections.stores.errors import is_gone, is_transient
+from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
 from bridge.projections.stores.schema import ensure_tables
 from bridge.projections.stores.sql_control import SqlControl, lock_projection
+from bridge.projections.stores.sql_locks import sql_locks
 from bridge.projections.stores.tables import ProjectionTables, matching
 
 __all__ = ["SqlStore"]
@@ -36,6 +37,8 @@ _log = structlog.get_logger("bridge.projection")
 
 CLAIM_WAIT_S = 2
 """How long one attempt to claim waits for a transaction of the former owner."""
+
+IsolationLevel = Literal["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
 
 class SqlStore:
@@ -50,9 +53,12 @@ class SqlStore:
         schema: the schema of the store's tables; None uses the connection's default.
         max_idle_s: the server aborts a handler's transaction that is idle for this long, so that a
             frozen worker cannot block a takeover.
+        isolation_level: that of a handler's transaction. By default no update is lost: it is
+            REPEATABLE READ on PostgreSQL, unless the engine's is stricter, and else SERIALIZABLE.
 
     Attributes:
         control: set by `open`; None if its tables are missing and the role may not create them.
+        locks: set by `open`.
     """
 
     def __init__(
@@ -61,7 +67,15 @@ class SqlStore:
         *,
         schema: str | None = None,
         max_idle_s: float = 60.0,
+        isolation_level: IsolationLevel | None = None,
     ) -> None:
+        if isolation_level not in (None, *get_args(IsolationLevel)):
+            raise ConfigError(
+                f"SqlStore: isolation_level is {isolation_level!r}",
+                f"choose one of {', '.join(get_args(IsolationLevel))}",
+            )
+        self._isolation_level = isolation_level
+        self.locks: BatchLocks | None = None
         self.control: StoreControl | None = None
         self._given = engine_or_url(database)
         self._tables = ProjectionTables(schema)
@@ -111,6 +125,14 @@ class SqlStore:
         }
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
+        try:
+            return await self._claim(key, topic_id, initial)
+        except BusyError:
+            async with self._database.transaction("ending abandoned batches") as connection:
+                await self._database.dialect.end_abandoned(connection)
+            raise
+
+    async def _claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
         database, offsets = self._database, self._tables.offsets
         database.dialect.check_key(projection=key.projection, topic=key.topic)
         is_partition = matching(offsets, **key._asdict())
@@ -124,6 +146,7 @@ class SqlStore:
                 await connection.execute(database.dialect.upsert(offsets, ["projection"]), first)
                 await connection.execute(raise_epoch)
             row = (await connection.execute(select(offsets).where(*is_partition))).one()
+            _require_whole(key, row.topic_id, row.next_offset)
             await self._require_not_set_back(connection, key, row.next_offset)
         return PartitionOwnership(key, row.epoch, row.next_offset, row.topic_id, row.leader_epoch)
 
@@ -150,24 +173,25 @@ class SqlStore:
     def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AbstractAsyncContextManager[AsyncConnection]:
+        owned = claim.key._asdict() | {
+            "epoch": claim.epoch,
+            "next_offset": claim.next_offset,
+            "topic_id": claim.topic_id,
+        }
         move = {
-            **{f"old_{column}": value for column, value in claim.key._asdict().items()},
-            "old_epoch": claim.epoch,
-            "old_next_offset": claim.next_offset,
-            "old_topic_id": claim.topic_id,
+            **{f"old_{column}": value for column, value in owned.items()},
             "next_offset": to,
             "leader_epoch": claim.leader_epoch,
         }
 
-        async def prepare(connection: AsyncConnection) -> None:
-            # This comes first: a worker that has lost the claim must not do anything else.
+        async def record(connection: AsyncConnection) -> None:
             if (await connection.execute(self._move, move)).rowcount != 1:
                 raise ClaimLostError
             await self._remember(connection, claim.key, seen)
             if (limit := eviction_offset(claim.next_offset, to)) is not None:
                 await self._forget(connection, claim.key, limit)
 
-        return self._database.guarded("writing to the read model", prepare)
+        return self._database.guarded("writing to the read model", owned, record=record)
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         await guard_of(tx).after_handler(failed=failed)
@@ -183,6 +207,14 @@ class SqlStore:
     def is_transient(self, error: BaseException) -> bool:
         """Return whether an error or its cause is a lock conflict or a lost connection."""
         return is_transient(error)
+
+    def is_conflict(self, error: BaseException) -> bool:
+        """Return whether an error or its cause is a deadlock or a serialization failure."""
+        return is_conflict(error)
+
+    def is_duplicate(self, error: BaseException) -> bool:
+        """Return whether an error or its cause is a server's refusal of a duplicate key."""
+        return is_duplicate(error)
 
     @property
     def _database(self) -> ReadModelDatabase:
@@ -204,7 +236,9 @@ class SqlStore:
         return self._opening
 
     async def _connect(self) -> None:
-        database = self._connected or ReadModelDatabase(self._given, self._tables, self._max_idle_s)
+        database = self._connected or ReadModelDatabase(
+            self._given, self._tables, self._max_idle_s, self._isolation_level
+        )
         self._connected = database
         try:
             await database.connect()
@@ -212,6 +246,9 @@ class SqlStore:
             if not self._was_open:
                 async with database.transaction("opening the read model") as connection:
                     await database.dialect.check_tables(connection)
+                    self.locks = await sql_locks(database, connection)
+                async with database.transaction("ending abandoned batches") as connection:
+                    await database.dialect.end_abandoned(connection)
         except BaseException:
             await database.disconnect()
             raise
@@ -254,3 +291,16 @@ class SqlStore:
         for table in (self._tables.heads, self._tables.late):
             expired = (*matching(table, **key._asdict()), table.c.seen_offset < below)
             await connection.execute(delete(table).where(*expired))
+
+
+def _require_whole(key: PartitionKey, topic_id: str, next_offset: int) -> None:
+    if topic_id.startswith(COMMITTED_EARLY):
+        raise OperatorError(
+            f"projection {key.projection}: a handler or on_reset has committed in the middle of a "
+            f"transaction for partition {key.partition} of topic {key.topic}: the read model may "
+            f"hold effects of events from offset {next_offset} on, which would be applied again",
+            "remove the commit, which may be in a stored procedure; then run `bridge projection "
+            f"reset`, or undo those effects and remove {COMMITTED_EARLY!r} from the column "
+            "topic_id of bridge_projection_offsets",
+            code="projection-offsets",
+        )

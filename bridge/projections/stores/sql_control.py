@@ -8,7 +8,9 @@ reset takes all of them before it changes anything.
 import json
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from dataclasses import dataclass, field, replace
 from functools import partial
+from heapq import heappop, heappush
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -32,13 +34,25 @@ from bridge.projections.stores.dialects.base import HEAD, WAITING
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.tables import matching
 
-__all__ = ["SqlControl", "lock_projection"]
+__all__ = ["RESET_WAIT_S", "SqlControl", "lock_projection"]
 
 _LOCK_WAIT_S: Final = 2
 """How long a worker waits for a reset before it reports that the database is busy."""
 
-_RESET_WAIT_S: Final = 600
+RESET_WAIT_S: Final = 600
 """How long a reset waits for a batch. It keeps its locks meanwhile, so workers cannot starve it."""
+
+
+@dataclass(slots=True)
+class _Queue:
+    """The sequence numbers and ids of the dead letters of the entity that is being retried.
+
+    No index has this order, so a query for each next one would read all the others.
+    """
+
+    of: tuple[str, EntityKey] | None = None
+    heap: list[tuple[int, int]] = field(default_factory=list)
+    newest: int = 0
 
 
 class SqlControl:
@@ -48,6 +62,7 @@ class SqlControl:
         self._database = database
         self._tables = database.tables
         self._upsert = database.dialect.upsert
+        self._queue = _Queue()
 
     async def register(self, projection: str, topics: TagTopics) -> TagTopics:
         async with self._database.transaction("reading the tags") as connection:
@@ -75,7 +90,10 @@ class SqlControl:
             for table in (tables.heads, tables.late, tables.dead_letters, tables.failures):
                 await connection.execute(delete(table).where(table.c.projection == projection))
 
-        return self._database.guarded("resetting the projection", prepare, _RESET_WAIT_S)
+        rows = {"projection": projection}
+        return self._database.guarded(
+            "resetting the projection", rows, prepare=prepare, lock_wait_s=RESET_WAIT_S
+        )
 
     async def report(self, failure: PartitionFailure) -> None:
         event = failure.event
@@ -116,21 +134,42 @@ class SqlControl:
 
     async def waiting(self, projection: str) -> Sequence[WaitingEntity]:
         table = self._tables.dead_letters
+        entity, order = (table.c.source, table.c.entity), (table.c.sequence_nr, table.c.id)
         queues = (
-            select(func.min(table.c.id).label("first_id"), func.count().label("events"))
+            select(
+                table.c.id,
+                func.row_number().over(partition_by=entity, order_by=order).label("place"),
+                func.min(table.c.id).over(partition_by=entity).label("oldest"),
+                func.count().over(partition_by=entity).label("events"),
+            )
             .where(table.c.projection == projection)
-            .group_by(table.c.source, table.c.entity)
             .subquery()
         )
-        wanted = select(table, queues.c.events).join(queues, table.c.id == queues.c.first_id)
+        wanted = select(table, queues.c.events).join(queues, table.c.id == queues.c.id)
+        wanted = wanted.where(queues.c.place == 1).order_by(queues.c.oldest)
         rows = await self._rows("reading the dead letters", wanted)
-        entities = (WaitingEntity(_letter(row), row.events) for row in rows)
-        return sorted(entities, key=lambda entity: entity.first.id)
+        return [WaitingEntity(_letter(row), row.events) for row in rows]
 
     async def first_dead_letter(self, projection: str, entity: EntityKey) -> DeadLetter | None:
         table = self._tables.dead_letters
-        first = self._letters(projection, entity, table).order_by(table.c.id).limit(1)
-        return next(map(_letter, await self._rows("reading a dead letter", first)), None)
+        queue = self._queue if self._queue.of == (projection, entity) else _Queue()
+        self._queue = _Queue()  # a concurrent call makes its own
+        numbers = self._letters(projection, entity, table.c.sequence_nr, table.c.id)
+        async with self._database.transaction("reading a dead letter") as connection:
+            while True:
+                is_fresh = not queue.heap
+                newer = numbers.where(table.c.id > (0 if is_fresh else queue.newest))
+                for one in await connection.execute(newer):
+                    heappush(queue.heap, (one.sequence_nr, one.id))
+                    queue.newest = max(queue.newest, one.id)
+                while queue.heap:
+                    first = select(table).where(table.c.id == queue.heap[0][1])
+                    if row := (await connection.execute(first)).first():
+                        self._queue = replace(queue, of=(projection, entity))
+                        return _letter(row)
+                    heappop(queue.heap)
+                if is_fresh:
+                    return None
 
     @asynccontextmanager
     async def take(self, projection: str, letter: DeadLetter) -> AsyncIterator[AsyncConnection]:
@@ -140,20 +179,27 @@ class SqlControl:
         ).limit(1)
         # In a transaction of its own, or the handler's snapshot could be older than the lock.
         found = await self._rows("reading a dead letter", queue.order_by(table.c.id.desc()))
-        if not found:
+        first = await self.first_dead_letter(projection, entity_of(letter.event))
+        if not found or first is None or first.id != letter.id:
             raise ClaimLostError
-        partition = PartitionKey(projection, found[0].topic, found[0].partition)
-        lock = update(offsets).where(*matching(offsets, **partition._asdict()))
+        partition = PartitionKey(projection, found[0].topic, found[0].partition)._asdict()
+        lock = update(offsets).where(*matching(offsets, **partition))
+        is_letter = table.c.id == letter.id
 
         async def prepare(connection: AsyncConnection) -> None:
             await connection.execute(lock.values(epoch=offsets.c.epoch))
-            deleted = await connection.execute(delete(table).where(table.c.id == letter.id))
-            if deleted.rowcount != 1:
-                raise ClaimLostError
-            if await connection.scalar(queue.where(table.c.id < letter.id)) is not None:
+            held = await connection.execute(
+                update(table).where(is_letter).values(error=table.c.error)
+            )
+            if held.rowcount != 1:
                 raise ClaimLostError
 
-        async with self._database.guarded("taking a dead letter", prepare) as connection:
+        async def record(connection: AsyncConnection) -> None:
+            await connection.execute(delete(table).where(is_letter))
+
+        async with self._database.guarded(
+            "taking a dead letter", partition, prepare=prepare, record=record
+        ) as connection:
             yield connection
 
     async def set_error(self, projection: str, letter: DeadLetter, error: str) -> None:

@@ -1,12 +1,12 @@
 """Keep a handler from ending the transaction that holds its effects and the offset.
 
 A commit in the middle of a batch would store the offset of events that are not applied yet, so the
-database is made to refuse it. A rollback cannot be prevented; it is detected before the commit.
+database is made to refuse it, if it can. A rollback is detected before the commit.
 """
 
 from abc import ABC, abstractmethod
 from time import monotonic
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from sqlalchemy import Connection, event
 from sqlalchemy.exc import DBAPIError
@@ -34,7 +34,12 @@ class TransactionGuard(ABC):
     Args:
         driver: the driver's own connection.
         max_idle_s: the server ends the session if the transaction is idle for so long; 0 is never.
+
+    Attributes:
+        refuses_commits: False if a handler's commit may get past it; `confirm` then fails.
     """
+
+    refuses_commits: ClassVar[bool] = True
 
     def __init__(self, connection: AsyncConnection, driver: Any, max_idle_s: float) -> None:
         self._connection = connection
@@ -45,12 +50,12 @@ class TransactionGuard(ABC):
         self._called_s = 0.0
 
     @abstractmethod
-    async def begin(self, lock_wait_s: int | None) -> None:
+    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:
         """Set the transaction's limits, before its first statement.
 
         Args:
-            lock_wait_s: also selects READ COMMITTED, so that a statement sees the work of the
-                transactions that it has waited for. None keeps the engine's settings for both.
+            lock_wait_s: None keeps the engine's setting.
+            isolation_level: unless `StoreDialect.isolate` has set it.
         """
 
     async def start(self) -> None:

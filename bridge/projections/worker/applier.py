@@ -1,35 +1,33 @@
 """Apply a partition's records to the read model: in order, in batches, and with retries."""
 
-import asyncio
-import time
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 
 import structlog
 
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
-from bridge.core.projection.pacing import BatchSizer, RetryPolicy
+from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
+from bridge.core.projection.pacing import BatchSizer
 from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.inbound import InboundRecord, MalformedRecordError
-from bridge.envelope.placed_headers import own_headers
+from bridge.envelope.inbound import Event, InboundRecord
 from bridge.envelope.subscription import Subscription
-from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
+from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.projections.handlers.calling import RepeatBatchError
-from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import (
     BatchInterruptedError,
     Deliverer,
     HandlerFailedError,
 )
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import ClaimLostError, CommitFailedError, is_transient
+from bridge.projections.stores.base import (
+    ClaimLostError,
+    CommitFailedError,
+    ConflictError,
+    locks_of,
+)
 from bridge.projections.stores.control import (
     DeadLetter,
-    PartitionFailure,
-    control_of,
     require_control,
 )
 from bridge.projections.worker.batches import (
@@ -39,7 +37,8 @@ from bridge.projections.worker.batches import (
     index_of,
     log_fields,
 )
-from bridge.projections.worker.ports import WorkerObserver
+from bridge.projections.worker.failures import Failure, FailurePolicy, Retries, now_ms, now_s
+from bridge.projections.worker.ports import PartitionId, WorkerObserver
 
 __all__ = ["Applier"]
 
@@ -56,44 +55,12 @@ _LARGE_BATCH = 100
 
 
 @dataclass(frozen=True, slots=True)
-class _Failure:
-    """The error that stopped a batch.
-
-    Attributes:
-        index: the index of the failed record; None if it may be any of the batch.
-        gone: the connection is broken, so the claim may be lost.
-        event: the failed record's event, if it is known and has one.
-    """
-
-    index: int | None
-    error: BaseException
-    gone: bool = False
-    event: IncomingEvent | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class _Progress:
     """The result of a batch, of which the first `applied` records were applied."""
 
     claim: PartitionOwnership
     applied: int = 0
-    failure: _Failure | None = None
-
-
-@dataclass(slots=True)
-class _Retries:
-    """A partition's failures. They outlive its claim, because each failure may also lose that.
-
-    Attributes:
-        suspects: the offsets of a failed batch that is being bisected.
-        given_up: the offset and error of the event that is to become a dead letter.
-        busy: consecutive failures that were no event's fault.
-    """
-
-    attempts: RetryPolicy
-    suspects: range = range(0)
-    given_up: tuple[int, str] | None = None
-    busy: int = 0
+    failure: Failure | None = None
 
 
 class Applier:
@@ -105,7 +72,6 @@ class Applier:
         is_releasing: whether partitions are being revoked.
 
     Attributes:
-        error: why the last batch has to wait for the database; None if it need not.
         fetch_records: how many records to fetch next.
     """
 
@@ -119,7 +85,7 @@ class Applier:
         before_drop: Callable[[InboundRecord], None] = lambda _: None,
         is_releasing: Callable[[], bool] = bool,
     ) -> None:
-        self.error: BridgeError | None = None
+        self._slow: BridgeError | None = None
         self._observer = observer or WorkerObserver()
         self.fetch_records = projection.batch_max_records
         self._projection = projection
@@ -127,18 +93,33 @@ class Applier:
         self._batches = BatchBuilder(
             projection, subscription, self._observer, decoder or PayloadDecoder(), before_drop
         )
-        self._deliverer = Deliverer(projection)
+        self._deliverer = Deliverer(projection, on_slow=self._note_slow)
         self._pause = pause
         self._is_releasing = is_releasing
-        self._retries: dict[PartitionKey, _Retries] = defaultdict(
-            lambda: _Retries(RetryPolicy(projection.attempts, RETRY_PAUSE))
-        )
-        self._sizer = BatchSizer(projection.batch_max_records)
+        self._failures = FailurePolicy(projection, RETRY_PAUSE)
+        self._sizer = BatchSizer(projection.batch_max_records, projection.concurrency)
+
+    @property
+    def error(self) -> BridgeError | None:
+        """What a partition waits for: a server, or a handler that is slow."""
+        errors = (one.error for one in self._failures.retries.values())
+        return self._slow or next(filter(None, errors), None)
+
+    @property
+    def pausing(self) -> set[PartitionId]:
+        """The partitions that wait for their next try."""
+        retries, now = self._failures.retries.items(), now_s()
+        return {(key.topic, key.partition) for key, one in retries if one.resume_s > now}
+
+    def forget_errors(self) -> None:
+        """Call this when partitions may have gone to other workers."""
+        for retries in self._failures.retries.values():
+            retries.error = None
 
     async def apply(
         self, claim: PartitionOwnership, records: Sequence[InboundRecord]
     ) -> PartitionOwnership | None:
-        """Apply records in order, until the partition's turn is over.
+        """Apply records in order, until the partition's turn is over or it has to pause.
 
         Returns:
             The advanced claim; None if it was lost or revoked.
@@ -148,14 +129,14 @@ class Applier:
             BridgeError: the read model or the schema registry has failed.
         """
         await self._batches.load_schemas(records)
-        retries, turn_ends_s = self._retries[claim.key], _now_s() + TURN_S
-        rest, alone = list(records), 0
+        retries, turn_ends_s = self._failures.retries[claim.key], now_s() + TURN_S
+        rest = list(records)
         # One look-up serves all batches, as long as each commits whole.
         ahead: EventBatch | None = await self._build(claim.key, rest)
         while rest:
-            if await self._pause(0):
+            if await self._pause((retries.resume_s - now_s()) * 1000):
                 return None
-            chunk, alone = rest[: alone or self._batch_size(retries, rest)], 0
+            chunk, retries.next_size = rest[: self._batch_size(retries, rest)], 0
             events = ahead or await self._build(claim.key, chunk)
             batch = events.between(chunk[0].offset, chunk[-1].offset + 1)
             try:
@@ -167,10 +148,10 @@ class Applier:
             if progress.applied < len(chunk):
                 ahead = None
             if failure is not None:
-                alone = await self._recover(claim, chunk, progress.applied, failure)
+                await self._failures.recover(claim, chunk, progress.applied, failure)
                 if failure.gone and (failure.index or 0) <= progress.applied:
                     return None
-            if not alone and _now_s() > turn_ends_s:
+            if retries.resume_s > now_s() or (not retries.next_size and now_s() > turn_ends_s):
                 break
         return claim
 
@@ -182,38 +163,54 @@ class Applier:
         except ClaimLostError:
             return None
         self._observer.committed((), 0.0)
+        self._failures.retries[claim.key].error = None  # an operator may have skipped the event
         return replace(claim, next_offset=to)
 
-    def _batch_size(self, retries: _Retries, rest: Sequence[InboundRecord]) -> int:
+    def _batch_size(self, retries: Retries, rest: Sequence[InboundRecord]) -> int:
         """Return the next batch size, bisecting a failed batch to find the event at fault."""
+        if retries.next_size:
+            return retries.next_size
         if rest[0].offset not in retries.suspects:
             return max(1, self._sizer.events >> retries.busy)  # fewer locks, fewer deadlocks
-        return max(1, sum(record.offset in retries.suspects for record in rest) // 2)
+        half = sum(record.offset in retries.suspects for record in rest) // 2
+        return max(1, min(half, self._sizer.events))
+
+    def _note_slow(self, event: Event, seconds: float) -> None:
+        name = f"event {shortened(event.persistence_id)!r}/{event.sequence_nr}"
+        what = f"handler: applying {name} takes longer than {seconds:g} s"
+        hint = "it is cancelled after timeout_s; raise that if this is expected"
+        self._slow = UnavailableError(what, hint, code="handler-unavailable")
+        where = {"topic": event.topic, "partition": event.partition, "offset": event.offset}
+        _log.warning("handler_slow", projection=self._projection.name, error=what, **where)
 
     # --- one batch ---------------------------------------------------------------------------
 
     async def _build(self, key: PartitionKey, records: Sequence[InboundRecord]) -> EventBatch:
-        given_up = self._retries[key].given_up
+        given_up = self._failures.retries[key].given_up
         return await self._batches.build(key, records, given_up and given_up[0])
 
     async def _apply_batch(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
     ) -> _Progress:
         """Apply a batch, or the part of it before the first failure."""
-        started_s = _now_s()
         if batch.malformed is not None:
             self._observer.failed()
             offset, problem = batch.malformed
-            return _Progress(claim, 0, _Failure(index_of(chunk, offset), problem))
+            return _Progress(claim, 0, Failure(index_of(chunk, offset), problem))
 
         def must_stop() -> bool:
-            return self._is_releasing() and _now_s() > started_s + TURN_S
+            return self._is_releasing() and now_s() > started_s + TURN_S
 
-        if self._projection.delivery == "exactly_once":
-            progress = await self._exactly_once(claim, chunk, batch, must_stop)
-        else:
-            progress = await self._at_least_once(claim, chunk, batch, must_stop)
-        took_s = _now_s() - started_s
+        has_turn = self._failures.takes_turns
+        is_exact = self._projection.delivery == "exactly_once"
+        deliver = self._exactly_once if is_exact else self._at_least_once
+        async with locks_of(self._store).turn(claim.key) if has_turn else nullcontext():
+            started_s = now_s()
+            try:
+                progress = await deliver(claim, chunk, batch, must_stop)
+            finally:
+                self._slow = None
+            took_s = now_s() - started_s
         self._sizer.took(len(chunk), took_s)
         if len(chunk) >= _LARGE_BATCH:
             size = self._projection.batch_max_records
@@ -226,8 +223,9 @@ class Applier:
         self._observer.failed()
         index = 0 if len(chunk) == 1 else failure.index
         failed = None if index is None else chunk[index].offset
-        event = next((item.seen for item in batch.due if item.seen.offset == failed), None)
-        return replace(progress, failure=replace(failure, index=index, event=event))
+        item = next((item for item in batch.due if item.seen.offset == failed), None)
+        failure = replace(failure, index=index, item=item, had_turn=has_turn)
+        return replace(progress, failure=failure)
 
     async def _exactly_once(
         self,
@@ -240,20 +238,22 @@ class Applier:
         to = chunk[-1].offset + 1
         try:
             async with self._store.advance(claim, to, batch.seen) as tx:
-                await self._add_dead_letters(tx, claim.key, batch.waiting)
                 await self._deliverer.deliver([item.event for item in batch.due], tx, must_stop)
+                await self._add_dead_letters(tx, claim.key, batch.waiting)
         except HandlerFailedError as e:
             index = None if e.index is None else _record_index(chunk, batch, e.index)
-            return _Progress(claim, 0, _Failure(index, e.error, self._store.is_gone(e.error)))
+            return _Progress(claim, 0, Failure(index, e.error, self._store.is_gone(e.error)))
         except (RepeatBatchError, BatchInterruptedError):
             return _Progress(claim)
+        except ConflictError as e:
+            return _Progress(claim, 0, Failure(None, e))
         except CommitFailedError as e:
             _log.warning("unavailable", projection=self._projection.name, code=e.code, error=e.what)
-            return _Progress(claim, 0, _Failure(None, e.__cause__ or e, gone=True))
+            return _Progress(claim, 0, Failure(None, e.__cause__ or e, gone=True))
         except (BridgeError, ClaimLostError):
             raise
         except Exception as e:  # noqa: BLE001 - the database's own: a constraint checked at the end
-            return _Progress(claim, 0, _Failure(None, e))
+            return _Progress(claim, 0, Failure(None, e))
         return _Progress(replace(claim, next_offset=to), len(chunk))
 
     async def _at_least_once(
@@ -266,12 +266,13 @@ class Applier:
         """Call the handler, then store the offset after the last success."""
         applied, failure = len(chunk), None
         try:
-            await self._deliverer.deliver([item.event for item in batch.due], None, must_stop)
+            async with locks_of(self._store).delivery(claim) if batch.due else nullcontext():
+                await self._deliverer.deliver([item.event for item in batch.due], None, must_stop)
         except BatchInterruptedError as e:
             applied = _record_index(chunk, batch, e.index)
         except HandlerFailedError as e:
             applied = 0 if e.index is None else _record_index(chunk, batch, e.index)
-            failure = _Failure(None if e.index is None else applied, e.error)
+            failure = Failure(None if e.index is None else applied, e.error)
         if applied == 0:
             return _Progress(claim, 0, failure)
         to = chunk[applied - 1].offset + 1
@@ -279,7 +280,7 @@ class Applier:
         try:
             async with self._store.advance(claim, to, done.seen) as tx:
                 await self._add_dead_letters(tx, claim.key, done.waiting)
-        except RepeatBatchError:
+        except (RepeatBatchError, ConflictError):
             return _Progress(claim)
         return _Progress(replace(claim, next_offset=to), applied, failure)
 
@@ -289,115 +290,20 @@ class Applier:
         """Raise RepeatBatchError if an entity no longer waits, so that its events are due."""
         if not items:
             return
-        errors = dict(filter(None, [self._retries[key].given_up]))
-        letters = [DeadLetter(i.event, errors.get(i.seen.offset), _now_ms()) for i in items]
+        errors = dict(filter(None, [self._failures.retries[key].given_up]))
+        letters = [DeadLetter(i.event, errors.get(i.seen.offset), now_ms()) for i in items]
         control = require_control(self._store, "on_error='dead_letter'")
         if not await control.add_dead_letters(tx, key.projection, letters):
             raise RepeatBatchError
 
     def _committed(self, claim: PartitionOwnership, done: EventBatch, took_s: float) -> None:
-        retries = self._retries[claim.key]
-        self.error, retries.busy = None, 0
+        self._failures.retries[claim.key].passed(claim.next_offset)
         self._observer.committed([item.event for item in done.due], took_s)
         if done.waiting:
             first = claim.key._asdict() | {"offset": done.waiting[0].seen.offset}
             _log.warning("dead_lettered", number=len(done.waiting), **first)
-        if retries.given_up and retries.given_up[0] < claim.next_offset:
-            retries.given_up = None
-
-    # --- failures ----------------------------------------------------------------------------
-
-    async def _recover(
-        self,
-        claim: PartitionOwnership,
-        chunk: Sequence[InboundRecord],
-        applied: int,
-        failure: _Failure,
-    ) -> int:
-        """Decide what follows a failure, and wait for it; return the next batch's size, or 0."""
-        key, retries = claim.key, self._retries[claim.key]
-        record = chunk[failure.index or 0]
-        if is_transient(self._store, failure.error):
-            await self._wait_for_database(key, record, failure)
-            return 0
-        if failure.index is None:
-            retries.suspects = range(chunk[0].offset, chunk[-1].offset + 1)
-            return 0
-        cause = cause_of(failure.error)
-        _log.warning("event_failed", error=cause, failed=_name(record), **log_fields(key, record))
-        exits = isinstance(failure.error, SystemExit)  # it may come from a signal handler
-        delay_ms = (
-            None if exits else retries.attempts.failed(key.topic, key.partition, record.offset)
-        )
-        if failure.index > applied and not exits:
-            return failure.index - applied  # first apply the records before it
-        if failure.index == applied:
-            await self._report(claim, record, failure.event, cause)
-        if delay_ms is not None:
-            await self._pause(delay_ms)
-        elif self._projection.on_error == "dead_letter" and failure.event and not exits:
-            retries.given_up = (record.offset, cause)
-            retries.attempts = RetryPolicy(self._projection.attempts, RETRY_PAUSE)
-        else:
-            raise self._attempts_exhausted(record, failure) from failure.error
-        return 1
-
-    async def _wait_for_database(
-        self, key: PartitionKey, record: InboundRecord, failure: _Failure
-    ) -> None:
-        retries = self._retries[key]
-        retries.busy += 1
-        self.error = error = UnavailableError(
-            f"read model: applying {_name(record)}: {cause_of(failure.error)}",
-            "the database is busy or was unreachable; the event is tried again without a limit",
-            code="database-unavailable",
-        )
-        _log.warning("unavailable", projection=key.projection, code=error.code, error=error.what)
-        await self._pause(RETRY_PAUSE.delay_ms(retries.busy))
-
-    async def _report(
-        self,
-        claim: PartitionOwnership,
-        record: InboundRecord,
-        event: IncomingEvent | None,
-        cause: str,
-    ) -> None:
-        """Store a failure for `bridge projection status` and `skip`, if the database lets us."""
-        if (control := control_of(self._store)) is not None:
-            at = (claim.key, record.offset, claim.next_offset)
-            with suppress(UnavailableError):
-                await control.report(PartitionFailure(*at, event, cause, _now_ms()))
-
-    def _attempts_exhausted(self, record: InboundRecord, failure: _Failure) -> OperatorError:
-        malformed = isinstance(failure.error, MalformedRecordError)
-        fix = "" if malformed else "correct the handler or the read model and start it again, or "
-        return OperatorError(
-            f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
-            f"{record.partition}, offset {record.offset}) could not be applied: "
-            f"{cause_of(failure.error)}",
-            f"the projection resumes at {_name(record)}: {fix}run `bridge projection skip`",
-            code="projection-handler",
-        )
 
 
 def _record_index(chunk: Sequence[InboundRecord], batch: EventBatch, due: int) -> int:
     """Return the index of the record of the batch's `due`th event."""
     return index_of(chunk, batch.due[due].seen.offset)
-
-
-def _name(record: InboundRecord) -> str:
-    """Describe a record's event for a message."""
-    headers = own_headers(dict(record.headers))
-    key, number = headers.get("ce_subject") or record.key, headers.get("ce_sequence")
-    if key is None or number is None:
-        return "a record that is not an event"
-    entity, digits = key.decode(errors="replace"), number.decode(errors="replace")
-    return f"event {shortened(entity)!r}/{digits.lstrip('0')}"
-
-
-def _now_s() -> float:
-    return asyncio.get_running_loop().time()
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

@@ -22,6 +22,8 @@ from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.control import TagTopics, control_of, require_control
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.claimer import PartitionClaimer
+from bridge.projections.worker.failures import now_s
+from bridge.projections.worker.foreign_stores import ForeignStoreWatch
 from bridge.projections.worker.ports import Consumer, PartitionId, TopicAdmin, WorkerObserver
 from bridge.projections.worker.switch_barrier import SwitchBarrier
 
@@ -76,6 +78,8 @@ class Worker:
             self._barrier.require_duplicate,
             self._releasing.is_set,
         )
+        self._foreign_stores = ForeignStoreWatch(projection, consumer)
+        self._partitions: frozenset[PartitionId] = frozenset()
         self._claims: dict[PartitionId, PartitionOwnership] = {}
         self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()
@@ -89,8 +93,8 @@ class Worker:
 
     @property
     def error(self) -> BridgeError | None:
-        """The server's error that it is retrying, if any."""
-        return self._error or self._applier.error
+        """Why it is not ready, such as a server's error that it is retrying."""
+        return self._error or self._applier.error or self._foreign_stores.error
 
     @property
     def health(self) -> ProjectionHealth:
@@ -123,14 +127,14 @@ class Worker:
             BridgeError: the projection has failed permanently.
         """
         # A new topic takes a moment to reach every broker's metadata, so do not warn yet.
-        self._next_warning_s = _now_s() + _TOPICS_EVERY_S
+        self._next_warning_s = now_s() + _TOPICS_EVERY_S
         is_open = False
         try:
             is_open = await self._retrying(self._store.open, _START_LIMIT_S)
             if is_open and await self._retrying(self._register, _START_LIMIT_S):
                 await self._consumer.start(self)
                 self._ready.set()
-                began_s = _now_s()
+                began_s = now_s()
                 while await self._retrying(self._round, began_s=began_s):
                     pass
         finally:
@@ -154,14 +158,14 @@ class Worker:
             limit_s: how long to retry a server that is not merely busy.
             began_s: when the worker began to read; by default, now.
         """
-        began_s = _now_s() if began_s is None else began_s
+        began_s = now_s() if began_s is None else began_s
         for failures in count(1):
             if self._stopping:
                 break
             try:
                 await step()
             except UnavailableError as e:
-                running_s = _now_s() - began_s
+                running_s = now_s() - began_s
                 if is_acl_missing_at_start(e, running_s, has_worked=self._has_read) or (
                     running_s >= limit_s and not isinstance(e, BusyError)
                 ):
@@ -195,7 +199,7 @@ class Worker:
     def assigned(self) -> None:
         """Drop all claims, so that they are renewed: the consumer has lost its positions."""
         self._assignment += 1
-        self._applier.error = None  # its partition may now be another worker's
+        self._applier.forget_errors()
         self._claims.clear()
 
     async def caught_up(self) -> bool:
@@ -254,16 +258,19 @@ class Worker:
         return self._releasing.is_set()
 
     async def _round(self) -> None:
-        if (now := _now_s()) >= self._next_refresh_s:
+        if (now := now_s()) >= self._next_refresh_s:
             await self._refresh_subscription()
             await self._drop_outdated_claims()
+            await self._foreign_stores.check(self._partitions - self.owned)
             self._next_refresh_s = now + _TOPICS_EVERY_S
         if not self._subscribed:
             await self._pause(_TOPICS_EVERY_S * 1000)
             return
         await self._claim_assigned()
+        self._mirror()
         await self._barrier.poll()
-        partitions = [tp for tp in self._claims if tp not in self._barrier.waiting]
+        waiting = self._applier.pausing.union(self._barrier.waiting)
+        partitions = [tp for tp in self._claims if tp not in waiting]
         fetched = await self._consumer.fetch(partitions, self._applier.fetch_records)
         # No other task ran since the fetch, so these claims belong to these records.
         owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
@@ -272,14 +279,19 @@ class Worker:
             await self._apply(owned, fetched)
         if not owned or self._barrier.waiting:  # a switch offset follows a marker
             await self._skip_markers()
+        self._mirror()
+
+    def _mirror(self) -> None:
         self._consumer.mirror({tp: claim.next_offset for tp, claim in self._claims.items()})
 
     async def _refresh_subscription(self) -> None:
         """Subscribe only to topics that exist: a missing topic would block all the others."""
         wanted = self._subscription.topics
-        found = frozenset(await asyncio.to_thread(self._topics.identities, wanted))
+        topics = await asyncio.to_thread(self._topics.identities, wanted)
+        found = frozenset(topics)
+        self._partitions = frozenset((t, p) for t in found for p in range(topics[t].partitions))
         self._unreported = wanted - found
-        if _now_s() >= self._next_warning_s:
+        if now_s() >= self._next_warning_s:
             self._report_missing_topics()
         if not found <= self._subscribed:
             # A deleted topic stays subscribed, so that checking its claims reports it.
@@ -288,7 +300,7 @@ class Worker:
 
     def _report_missing_topics(self) -> None:
         if missing := sorted(self._unreported):
-            self._unreported, self._next_warning_s = frozenset(), _now_s() + _WARN_EVERY_S
+            self._unreported, self._next_warning_s = frozenset(), now_s() + _WARN_EVERY_S
             _log.warning("topics_missing", projection=self._projection.name, topics=missing)
 
     async def _drop_outdated_claims(self) -> None:
@@ -300,7 +312,7 @@ class Worker:
                     self._claims.pop(tp, None)
 
     async def _claim_assigned(self) -> None:
-        now = _now_s()
+        now = now_s()
         wanted = [
             tp
             for tp in self._consumer.assigned()
@@ -362,7 +374,7 @@ class Worker:
         if assignment != self._assignment:
             return
         if claim is None:
-            self._not_before[tp] = _now_s() + _RECLAIM_S
+            self._not_before[tp] = now_s() + _RECLAIM_S
         else:
             self._claims[tp] = claim
 
@@ -382,11 +394,6 @@ class Worker:
             async with self._batch:
                 if self._claims.get(tp) is claim:
                     await self._move(tp, moved, partial(self._applier.skip, claim, position))
-
-
-def _now_s() -> float:
-    """Return the time of the event loop's clock, which also times the pauses."""
-    return asyncio.get_running_loop().time()
 
 
 def _where(claim: PartitionOwnership) -> dict[str, object]:

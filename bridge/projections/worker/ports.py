@@ -62,7 +62,10 @@ class Consumer(Protocol):
         """Return committed records of these partitions, or none after a short wait."""
 
     def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
-        """Commit offsets to the group in the background, if possible. They are never read."""
+        """Commit offsets to the group in the background, if possible. No seek uses them."""
+
+    async def mirrored(self, tp: PartitionId) -> int | None:
+        """Return the group's offset; None if it has none, or does not answer soon."""
 
     async def position(self, tp: PartitionId) -> int | None:
         """Return the next offset to fetch, past aborted records and transaction markers."""

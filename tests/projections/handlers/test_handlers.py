@@ -296,13 +296,11 @@ def test_ending_the_transaction_fails_the_event(model: Model, ending: str) -> No
             await ENDINGS[ending](tx)
 
     for mistake in (ENDINGS[ending], hides_it):
-        if not (model.on_mysql and ending.startswith("driver")):
-            model.assert_stops_at_the_bad_event(then(mistake), "committed, rolled back or closed")
-        elif mistake is hides_it:  # the server refuses it, unseen by SQLAlchemy
-            project(then(mistake), SqlStore(model.url))
+        if model.on_mysql and ending.startswith("driver") and mistake is hides_it:
+            project(then(mistake), SqlStore(model.url))  # the call has had no effect
             assert model.applied() == ALL
         else:
-            model.assert_stops_at_the_bad_event(then(mistake), "error 1399")
+            model.assert_stops_at_the_bad_event(then(mistake), "committed, rolled back or closed")
         for table in ("applied", "bridge_projection_offsets", "bridge_projection_heads"):
             model.run(f"DELETE FROM {table}")
 
@@ -323,7 +321,7 @@ def test_a_plain_handler_cannot_roll_back_through_a_session(model: Model) -> Non
 )
 def test_an_implicit_commit_fails_the_event(model: Model, statement: str) -> None:
     async def hides_it(tx: AsyncConnection) -> None:
-        with suppress(DBAPIError):
+        with suppress(Exception):
             await tx.exec_driver_sql(statement)
 
     model.assert_stops_at_the_bad_event(then(hides_it), "TRUNCATE, LOCK TABLES and DDL")

@@ -37,11 +37,13 @@ class StoreDialect(ABC):
 
     Attributes:
         requires_control: the store never runs without the tables of `StoreControl`.
+        isolation_level: the lowest at which no update is lost.
         has_control: those tables exist.
     """
 
     guard: ClassVar[type[TransactionGuard]]
     requires_control: ClassVar[bool] = True
+    isolation_level: ClassVar[str] = "SERIALIZABLE"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         self.has_control = False
@@ -51,6 +53,12 @@ class StoreDialect(ABC):
             table: self._quote.format_table(table) for table in tables.metadata.tables.values()
         }
         self._dedupe_columns = ", ".join(map(self._quote.quote, DEDUPE_COLUMNS))
+
+    async def isolate(self, connection: AsyncConnection, level: str) -> None:  # noqa: B027
+        """Choose the isolation level of the transaction that is about to begin."""
+
+    async def end_abandoned(self, connection: AsyncConnection) -> None:  # noqa: B027
+        """Roll back batches that have outlived their connections, and still hold locks."""
 
     @abstractmethod
     async def lock_schema(self, connection: AsyncConnection) -> None:

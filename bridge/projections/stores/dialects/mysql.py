@@ -1,118 +1,70 @@
-"""Read models in MariaDB and MySQL.
+"""Read models in MariaDB and MySQL."""
 
-A transaction is an XA transaction that commits in one phase. Inside it the server refuses COMMIT,
-ROLLBACK and every statement with an implicit commit, and after a deadlock it refuses to go on. It
-is never prepared, so it ends with its connection like any other.
-"""
-
-import math
+import re
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from typing import Any, Final
-from uuid import uuid4
 
 import structlog
-from sqlalchemy import Connection, Dialect, Executable, Table, event, text
+from sqlalchemy import Dialect, Executable, Table, text
 from sqlalchemy.dialects.mysql import insert
+from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.errors import SetupError, shortened
-from bridge.projections.stores.base import BusyError, HandlerMisuseError
+from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.dialects.base import StoreDialect, chunks
-from bridge.projections.stores.errors import code_of, is_busy
+from bridge.projections.stores.dialects.mysql_guard import MysqlGuard
+from bridge.projections.stores.errors import code_of
 from bridge.projections.stores.tables import MYSQL_KEY_BYTES, ProjectionTables
-from bridge.projections.stores.transaction_guard import ENDED, TransactionGuard
 
 __all__ = ["MysqlStoreDialect"]
 
 _log = structlog.get_logger("bridge.projection")
 
 _SCHEMA_WAIT_S: Final = 30
-_REFUSED_IN_XA: Final = "mysql 1399"
-_LOCK_WAIT_TIMEOUT: Final = "mysql 1205"
+_XID_OF_A_BATCH: Final = re.compile(rb"bridge-[0-9a-f]{32}")
+_UNKNOWN_XID: Final = "mysql 1397"
 _NOT_INNODB: Final = text(
     "SELECT table_name FROM information_schema.tables "
     "WHERE table_schema = COALESCE(:schema, DATABASE()) AND engine <> 'InnoDB' ORDER BY 1"
 )
 
 
-class _MysqlGuard(TransactionGuard):
-    _xid: str | None = None
-    _restore: str | None = None
-    _is_active = True
-
-    async def begin(self, lock_wait_s: int | None) -> None:
-        run = self._connection.exec_driver_sql
-        event.listen(self._connection.sync_connection, "rollback", self._roll_back)
-        # Neither server has settings that end with the transaction.
-        limits = {
-            "wait_timeout": math.ceil(self._max_idle_s),
-            "innodb_lock_wait_timeout": lock_wait_s,
-        }
-        if limits := {name: value for name, value in limits.items() if value}:
-            saved = (f"@bridge_{name} = @@{name}, @@{name} = {s}" for name, s in limits.items())
-            await run(f"SET {', '.join(saved)}")
-            self._restore = "SET " + ", ".join(f"@@{name} = @bridge_{name}" for name in limits)
-        if lock_wait_s is not None:
-            await run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
-        xid = f"'bridge-{uuid4().hex}'"
-        await run(f"XA START {xid}")
-        self._xid = xid
-
-    async def commit(self) -> None:
-        run = self._connection.exec_driver_sql
-        if self._is_active:
-            await self._prove_intact()
-        await run(f"XA COMMIT {self._xid} ONE PHASE")
-        self._xid = None
-        if self._restore is not None:
-            await run(self._restore)
-        await super().commit()
-
-    async def _prove_intact(self) -> None:
-        await self._connection.exec_driver_sql(f"XA END {self._xid}")
-        self._is_active = False
-
-    async def _hides_abort(self, error: BaseException | None, *, failed: bool) -> bool:
-        if error is None:
-            return False
-        if code_of(error) == _REFUSED_IN_XA:
-            raise HandlerMisuseError(
-                f"{ENDED}; TRUNCATE, LOCK TABLES and DDL statements also commit"
-            ) from error
-        # After a deadlock the rollback of a savepoint fails too, and its error replaces the first.
-        return is_busy(error) and (failed or code_of(error) != _LOCK_WAIT_TIMEOUT)
-
-    def _roll_back(self, connection: Connection) -> None:
-        """End the XA transaction, which the driver's ROLLBACK cannot, and restore the settings."""
-        xid, restore, self._xid, self._restore = self._xid, self._restore, None, None
-        if connection.invalidated:
-            return
-        refusal = connection.dialect.loaded_dbapi.Error
-        try:
-            with closing(connection.connection.cursor()) as cursor:
-                if xid is not None:
-                    with suppress(refusal):  # a deadlock has ended it, or `commit` has
-                        cursor.execute(f"XA END {xid}")
-                    cursor.execute(f"XA ROLLBACK {xid}")
-                if restore is not None:
-                    cursor.execute(restore)
-            super()._roll_back(connection)
-        except BaseException as e:
-            connection.invalidate()  # the server rolls back when the connection closes
-            if not isinstance(e, Exception):
-                raise
-
-
 class MysqlStoreDialect(StoreDialect):
     """Implements `StoreDialect`. Keys are sent as hex literals, which no character set changes."""
 
-    guard = _MysqlGuard
+    guard = MysqlGuard
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
         self._dialect: Any = dialect
+
+    async def end_abandoned(self, connection: AsyncConnection) -> None:
+        """Version 0.2.0 used XA, and a crash of MariaDB left its one-phase commits prepared.
+
+        Such a batch holds both its effects and its offset, so it is simply applied again.
+        """
+        if not self._dialect.is_mariadb:
+            return
+        run = connection.exec_driver_sql
+        found = (row.data for row in await run("XA RECOVER"))
+        xids = [x.encode() if isinstance(x, str) else x for x in found]
+        if not (xids := list(filter(_XID_OF_A_BATCH.fullmatch, xids))):
+            return
+        try:
+            with suppress(DBAPIError):  # replicas have never seen it prepared; needs a privilege
+                await run("SET sql_log_bin = 0")
+            for xid in xids:
+                try:
+                    await run(f"XA ROLLBACK x'{xid.hex()}'")
+                    _log.warning("prepared_batch_rolled_back", xid=xid.decode())
+                except DBAPIError as e:
+                    if code_of(e) != _UNKNOWN_XID:  # another worker's session has it, or had
+                        raise
+        finally:
+            await connection.invalidate()  # with its setting
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         lock = f"SELECT GET_LOCK('bridge_projection_tables', {_SCHEMA_WAIT_S})"

@@ -36,11 +36,10 @@ _PSYCOPG_IDLE, _PSYCOPG_IN_ERROR = 0, 3
 class _PostgresGuard(TransactionGuard):
     _limits_lock_waits = False
 
-    async def begin(self, lock_wait_s: int | None) -> None:
+    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:  # noqa: ARG002
         run = self._connection.exec_driver_sql
         if lock_wait_s is not None:
             self._limits_lock_waits = True
-            await run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
             await run(f"SET LOCAL lock_timeout = '{lock_wait_s}s'")
         await run(f"SET LOCAL idle_in_transaction_session_timeout = {int(self._max_idle_s * 1000)}")
 
@@ -73,11 +72,16 @@ class PostgresStoreDialect(StoreDialect):
 
     guard = _PostgresGuard
     requires_control = False  # a role that ran version 0.1.0 may be unable to create tables
+    isolation_level = "REPEATABLE READ"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
         self._look_up = {waiting: self._look_up_query(waiting=waiting) for waiting in (False, True)}
         self._remember = {table: self._upsert_query(table) for table in (tables.heads, tables.late)}
+
+    async def isolate(self, connection: AsyncConnection, level: str) -> None:
+        # The driver sends it with BEGIN. SET TRANSACTION would fail after a listener's query.
+        await connection.execution_options(isolation_level=level)
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         await connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})")

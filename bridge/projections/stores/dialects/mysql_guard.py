@@ -1,0 +1,124 @@
+"""Guard a handler's transaction on MariaDB and MySQL, which have no way to refuse a commit.
+
+Statements and driver calls that would end it are refused before they are sent. One can still get
+through, such as a COMMIT in a stored procedure. The savepoint is then gone, and the offset is not
+stored yet.
+"""
+
+import math
+import re
+from contextlib import closing
+from typing import Any, Final, NoReturn
+
+from sqlalchemy import Connection, event
+
+from bridge.projections.stores.base import HandlerMisuseError
+from bridge.projections.stores.errors import code_of, is_busy
+from bridge.projections.stores.transaction_guard import ENDED, TransactionGuard
+
+__all__ = ["MysqlGuard", "ends_transaction"]
+
+_ENDING: Final = re.compile(
+    r"""(?:\s|/\*.*?\*/|(?:--\s|\#)[^\n]*)*+
+    (?: COMMIT | ROLLBACK (?!\s+(?:WORK\s+)?TO\b) | BEGIN (?!\s+NOT\s+ATOMIC\b) | START | XA
+      | SET \s+ (?:SESSION\s+|@@(?:SESSION\.)?)? AUTOCOMMIT \s*=\s* (?:1|ON|TRUE)
+      | CREATE (?!\s+(?:OR\s+REPLACE\s+)?TEMPORARY\b) | DROP (?!\s+(?:TEMPORARY|PREPARE)\b)
+      | ALTER | RENAME | TRUNCATE | LOCK | GRANT | REVOKE | FLUSH | OPTIMIZE | REPAIR | CHECK
+      | ANALYZE \s+ (?:\w+\s+)? TABLES?
+    )\b""",
+    re.IGNORECASE | re.VERBOSE | re.DOTALL,
+)
+_DRIVER_CALLS: Final = ("autocommit", "begin", "commit", "rollback")
+_IMPLICIT: Final = f"{ENDED}; TRUNCATE, LOCK TABLES and DDL statements also commit"
+_LOCK_WAIT_TIMEOUT: Final = "mysql 1205"
+
+
+def ends_transaction(statement: str) -> bool:
+    """Return whether a statement begins like one that commits or rolls back."""
+    return _ENDING.match(statement) is not None
+
+
+class MysqlGuard(TransactionGuard):
+    """Implements `TransactionGuard`."""
+
+    refuses_commits = False
+    _restore: str | None = None
+    _is_watching = _has_refused = False
+
+    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:
+        run = self._connection.exec_driver_sql
+        event.listen(self._connection.sync_connection, "rollback", self._roll_back)
+        # Neither server has settings that end with the transaction.
+        limits = {
+            "wait_timeout": math.ceil(self._max_idle_s),
+            "innodb_lock_wait_timeout": lock_wait_s,
+        }
+        if limits := {name: value for name, value in limits.items() if value}:
+            saved = (f"@bridge_{name} = @@{name}, @@{name} = {s}" for name, s in limits.items())
+            await run(f"SET {', '.join(saved)}")
+            self._restore = "SET " + ", ".join(f"@@{name} = @bridge_{name}" for name in limits)
+        await run(f"SET TRANSACTION ISOLATION LEVEL {isolation_level}")
+
+    async def start(self) -> None:
+        await self._connection.exec_driver_sql("SAVEPOINT bridge_guard")
+        await super().start()
+        event.listen(self._connection.sync_connection, "before_cursor_execute", self._inspect)
+        for name in _DRIVER_CALLS:
+            setattr(self._driver, name, _refuse)
+        self._is_watching = True
+
+    async def stop(self) -> None:
+        self._stop_watching()
+        await super().stop()
+
+    async def commit(self) -> None:
+        run = self._connection.exec_driver_sql
+        if self._restore is not None:
+            await run("COMMIT")  # first: the idle time is limited for as long as locks are held
+            await run(self._restore)
+        await super().commit()
+
+    async def _prove_intact(self) -> None:
+        await self._connection.exec_driver_sql("RELEASE SAVEPOINT bridge_guard")
+
+    async def _hides_abort(self, error: BaseException | None, *, failed: bool) -> bool:
+        if self._has_refused:
+            raise HandlerMisuseError(_IMPLICIT)
+        # After a deadlock the rollback of a savepoint fails too, and its error replaces the first.
+        return error is not None and is_busy(error) and (failed or not _is_time_out(error))
+
+    def _inspect(self, _connection: Connection, _cursor: Any, statement: str, *_: Any) -> None:
+        if ends_transaction(statement):
+            self._has_refused = True
+            raise HandlerMisuseError(_IMPLICIT)
+
+    def _stop_watching(self) -> None:
+        if self._is_watching:
+            self._is_watching = False
+            event.remove(self._connection.sync_connection, "before_cursor_execute", self._inspect)
+            for name in _DRIVER_CALLS:
+                delattr(self._driver, name)
+
+    def _roll_back(self, connection: Connection) -> None:
+        """Roll back, and then restore the settings."""
+        restore, self._restore = self._restore, None
+        self._stop_watching()
+        if connection.invalidated:
+            return
+        try:
+            super()._roll_back(connection)
+            if restore is not None:
+                with closing(connection.connection.cursor()) as cursor:
+                    cursor.execute(restore)
+        except BaseException as e:
+            connection.invalidate()  # the server rolls back when the connection closes
+            if not isinstance(e, Exception):
+                raise
+
+
+def _refuse(*_: object) -> NoReturn:
+    raise HandlerMisuseError(ENDED)
+
+
+def _is_time_out(error: BaseException) -> bool:
+    return code_of(error) == _LOCK_WAIT_TIMEOUT

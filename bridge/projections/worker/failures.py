@@ -1,0 +1,243 @@
+"""Decide what follows a failed batch: a repetition, a pause, a dead letter or a stop."""
+
+import asyncio
+import time
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+import structlog
+
+from bridge.core.model.backoff import Backoff
+from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
+from bridge.core.projection.pacing import RetryPolicy
+from bridge.envelope.inbound import InboundRecord, MalformedRecordError
+from bridge.envelope.placed_headers import own_headers
+from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
+from bridge.projections.handlers.calling import HandlerCaller
+from bridge.projections.handlers.causes import cause_of
+from bridge.projections.handlers.delivery import HandlerTimeoutError
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import is_conflict, is_duplicate, is_outage, is_transient
+from bridge.projections.stores.control import PartitionFailure, control_of
+from bridge.projections.worker.batches import BatchItem, log_fields
+
+__all__ = ["Failure", "FailurePolicy", "Retries", "now_ms", "now_s"]
+
+_log = structlog.get_logger("bridge.projection")
+
+_TURNS_S: Final = 30.0
+"""For this long after a conflict, each batch keeps those of other workers out.
+
+Otherwise the worker that holds a shared row most of the time would win every conflict.
+"""
+
+_PROMPT_REPEATS: Final = 3
+"""After so many conflicts in a row, the rival is no batch, and the database counts as busy."""
+
+_HOOK_S: Final = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """The error that stopped a batch.
+
+    Attributes:
+        index: the index of the failed record; None if it may be any of the batch.
+        gone: the connection is broken, so the claim may be lost.
+        item: the failed record's event, if it is known and has one.
+        had_turn: no other worker's batch ran at the same time.
+    """
+
+    index: int | None
+    error: BaseException
+    gone: bool = False
+    item: BatchItem | None = None
+    had_turn: bool = False
+
+
+@dataclass(slots=True)
+class Retries:
+    """A partition's failures. They outlive its claim, because each failure may also lose that.
+
+    Attributes:
+        suspects: the offsets of a failed batch that is being bisected.
+        given_up: the offset and error of the event that is to become a dead letter.
+        conflicts, busy: consecutive failures that were no event's fault.
+        next_size: that of the next batch; 0 leaves it open.
+        resume_s: when the next batch may begin.
+        error: why it waits, if that makes the projection unready.
+    """
+
+    attempts: RetryPolicy
+    suspects: range = range(0)
+    given_up: tuple[int, str] | None = None
+    conflicts: int = 0
+    busy: int = 0
+    next_size: int = 0
+    resume_s: float = 0.0
+    error: BridgeError | None = None
+
+    def passed(self, next_offset: int) -> None:
+        """Note that the partition's offset has moved."""
+        self.error, self.conflicts, self.busy = None, 0, 0
+        if self.given_up and self.given_up[0] < next_offset:
+            self.given_up = None
+
+
+class FailurePolicy:
+    """Keeps the `Retries` of one worker's partitions.
+
+    Args:
+        pause: between two tries.
+    """
+
+    def __init__(self, projection: ProjectionSpec, pause: Backoff) -> None:
+        self._projection = projection
+        self._store = projection.store
+        self._pause = pause
+        self._turns_end_s = 0.0
+        self.retries: dict[PartitionKey, Retries] = defaultdict(
+            lambda: Retries(RetryPolicy(projection.attempts, pause))
+        )
+
+    @property
+    def takes_turns(self) -> bool:
+        """Whether the next batch is to keep other workers' batches out."""
+        return now_s() < self._turns_end_s
+
+    async def recover(
+        self,
+        claim: PartitionOwnership,
+        chunk: Sequence[InboundRecord],
+        applied: int,
+        failure: Failure,
+    ) -> None:
+        """Update a partition's `Retries`, after a batch that applied its first `applied` records.
+
+        Raises:
+            OperatorError: an event has used up its attempts.
+        """
+        retries, record = self.retries[claim.key], chunk[failure.index or 0]
+        if self._is_conflict(failure):
+            self._turns_end_s, retries.conflicts = now_s() + _TURNS_S, retries.conflicts + 1
+            if retries.conflicts <= _PROMPT_REPEATS:
+                _log.debug(
+                    "conflict", error=cause_of(failure.error), **log_fields(claim.key, record)
+                )
+                return
+        if is_outage(failure.error):
+            await self._call_hook(failure)
+            hint = "a service that it needs is down; the event is tried again without a limit"
+            what = f"handler: applying {_name(record)}: {cause_of(failure.error)}"
+            self._wait(claim.key, UnavailableError(what, hint, code="handler-unavailable"))
+            if failure.index is not None:
+                await self._isolate(claim, record, applied, failure)
+        elif is_transient(self._store, failure.error):
+            hint = (
+                "the database is busy or was unreachable; the event is tried again without a limit"
+            )
+            what = f"read model: applying {_name(record)}: {cause_of(failure.error)}"
+            self._wait(claim.key, UnavailableError(what, hint, code="database-unavailable"))
+        else:
+            await self._call_hook(failure)
+            if isinstance(failure.error, HandlerTimeoutError):
+                what = f"applying {_name(record)}: {failure.error}"
+                retries.error = UnavailableError(what, code="handler-unavailable")
+            if failure.index is None:
+                retries.suspects = range(chunk[0].offset, chunk[-1].offset + 1)
+            else:
+                await self._use_attempt(claim, record, applied, failure)
+
+    def _is_conflict(self, failure: Failure) -> bool:
+        """Two handlers that find a row missing both insert it, which only a turn rules out."""
+        if self._projection.delivery != "exactly_once":
+            return False
+        return is_conflict(self._store, failure.error) or (
+            not failure.had_turn and is_duplicate(self._store, failure.error)
+        )
+
+    def _wait(self, key: PartitionKey, error: UnavailableError) -> None:
+        retries = self.retries[key]
+        retries.error, retries.busy = error, retries.busy + 1
+        retries.resume_s = now_s() + self._pause.delay_ms(retries.busy) / 1000
+        _log.warning("unavailable", projection=key.projection, code=error.code, error=error.what)
+
+    async def _use_attempt(
+        self, claim: PartitionOwnership, record: InboundRecord, applied: int, failure: Failure
+    ) -> None:
+        key, retries, cause = claim.key, self.retries[claim.key], cause_of(failure.error)
+        _log.warning("event_failed", error=cause, failed=_name(record), **log_fields(key, record))
+        is_next = await self._isolate(claim, record, applied, failure)
+        if isinstance(failure.error, SystemExit):  # it may come from a signal handler
+            raise self._attempts_exhausted(record, failure) from failure.error
+        delay_ms = retries.attempts.failed(key.topic, key.partition, record.offset)
+        if not is_next:
+            return
+        if delay_ms is not None:
+            retries.resume_s = now_s() + delay_ms / 1000
+        elif self._projection.on_error == "dead_letter" and failure.item:
+            retries.given_up = (record.offset, cause)
+            retries.attempts = RetryPolicy(self._projection.attempts, self._pause)
+        else:
+            raise self._attempts_exhausted(record, failure) from failure.error
+
+    async def _isolate(
+        self, claim: PartitionOwnership, record: InboundRecord, applied: int, failure: Failure
+    ) -> bool:
+        """Have the records before a failed one applied, and then that one alone.
+
+        Return whether it is the next. If so, it is stored for `bridge projection status` and
+        `skip`, if the database lets us.
+        """
+        before = (failure.index or 0) - applied
+        self.retries[claim.key].next_size = before or 1
+        if not before and (control := control_of(self._store)) is not None:
+            at = (claim.key, record.offset, claim.next_offset)
+            seen = failure.item.seen if failure.item else None
+            with suppress(UnavailableError):
+                await control.report(PartitionFailure(*at, seen, cause_of(failure.error), now_ms()))
+        return not before
+
+    async def _call_hook(self, failure: Failure) -> None:
+        if (hook := self._projection.on_failure) is None:
+            return
+        event = failure.item.event if failure.item else None
+        try:
+            async with asyncio.timeout(_HOOK_S):
+                await HandlerCaller(hook, self._store).without_transaction(failure.error, event)
+        except Exception as e:  # noqa: BLE001 - the user's; it must not change what follows
+            _log.error("on_failure_failed", projection=self._projection.name, error=cause_of(e))
+
+    def _attempts_exhausted(self, record: InboundRecord, failure: Failure) -> OperatorError:
+        malformed = isinstance(failure.error, MalformedRecordError)
+        fix = "" if malformed else "correct the handler or the read model and start it again, or "
+        return OperatorError(
+            f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
+            f"{record.partition}, offset {record.offset}) could not be applied: "
+            f"{cause_of(failure.error)}",
+            f"the projection resumes at {_name(record)}: {fix}run `bridge projection skip`",
+            code="projection-handler",
+        )
+
+
+def _name(record: InboundRecord) -> str:
+    """Describe a record's event for a message."""
+    headers = own_headers(dict(record.headers))
+    key, number = headers.get("ce_subject") or record.key, headers.get("ce_sequence")
+    if key is None or number is None:
+        return "a record that is not an event"
+    entity, digits = key.decode(errors="replace"), number.decode(errors="replace")
+    return f"event {shortened(entity)!r}/{digits.lstrip('0')}"
+
+
+def now_s() -> float:
+    """Return the time of the event loop's clock, which also times the pauses."""
+    return asyncio.get_running_loop().time()
+
+
+def now_ms() -> int:
+    """Return the time in Unix ms."""
+    return time.time_ns() // 1_000_000
