@@ -7,11 +7,10 @@ from functools import partial
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Connection, func, select
-
 from bridge.writer.encoding import check_id
-from bridge.writer.tables import bridge_events
-from bridge.writer.targets import AsyncTarget, SyncTarget, connection_of, in_schema, run_sync
+from bridge.writer.port import EventTable
+from bridge.writer.sqlalchemy_table import head_of
+from bridge.writer.targets import AsyncTarget, SyncTarget, run_async, table_of
 
 __all__ = [
     "RecordedEvent",
@@ -54,26 +53,8 @@ def read_events(
         InvalidEventError: the persistence id is invalid.
         ConfigError: `target` is not a connection or session.
     """
-    stored_id, columns = check_id("read_events", persistence_id), bridge_events.c
-    statement = (
-        select(bridge_events)
-        .where(columns.persistence_id == stored_id, columns.sequence_nr > after)
-        .order_by(columns.sequence_nr)
-    )
-    connection = connection_of("read_events", target)
-    return [
-        RecordedEvent(
-            persistence_id=row.persistence_id,
-            sequence_nr=row.sequence_nr,
-            type=row.event_type,
-            payload=row.payload,
-            content_type=row.content_type,
-            tags=tuple(row.tags),
-            metadata=row.metadata,
-            timestamp_ms=row.timestamp_ms,
-        )
-        for row in connection.execute(statement, execution_options=in_schema(schema))
-    ]
+    stored_id = check_id("read_events", persistence_id)
+    return _read(stored_id, after, table_of("read_events", target, schema))
 
 
 def last_sequence_nr(
@@ -81,29 +62,36 @@ def last_sequence_nr(
 ) -> int:
     """Return an entity's last sequence number, or 0 if it has no events. See `read_events`."""
     stored_id = check_id("last_sequence_nr", persistence_id)
-    return head_of(connection_of("last_sequence_nr", target), stored_id, in_schema(schema))
+    return table_of("last_sequence_nr", target, schema).head(stored_id)
 
 
 async def read_events_async(
     target: AsyncTarget, persistence_id: str | UUID, *, after: int = 0, schema: str | None = None
 ) -> list[RecordedEvent]:
-    """Run `read_events` on an asyncio connection or session of SQLAlchemy."""
-    read = partial(read_events, persistence_id=persistence_id, after=after, schema=schema)
-    return await run_sync("read_events_async", target, read)
+    """Run `read_events` on an asyncio connection or session."""
+    read = partial(_read, check_id("read_events", persistence_id), after)
+    return await run_async("read_events", target, schema, read)
 
 
 async def last_sequence_nr_async(
     target: AsyncTarget, persistence_id: str | UUID, *, schema: str | None = None
 ) -> int:
-    """Run `last_sequence_nr` on an asyncio connection or session of SQLAlchemy."""
-    read = partial(last_sequence_nr, persistence_id=persistence_id, schema=schema)
-    return await run_sync("last_sequence_nr_async", target, read)
+    """Run `last_sequence_nr` on an asyncio connection or session."""
+    stored_id = check_id("last_sequence_nr", persistence_id)
+    return await run_async("last_sequence_nr", target, schema, lambda table: table.head(stored_id))
 
 
-def head_of(connection: Connection, persistence_id: str, options: dict[str, Any]) -> int:
-    """Return the last sequence number of an id that is already validated."""
-    statement = select(func.coalesce(func.max(bridge_events.c.sequence_nr), 0)).where(
-        bridge_events.c.persistence_id == persistence_id
-    )
-    head: int = connection.execute(statement, execution_options=options).scalar_one()
-    return head
+def _read(persistence_id: str, after: int, table: EventTable) -> list[RecordedEvent]:
+    return [
+        RecordedEvent(
+            persistence_id=row["persistence_id"],
+            sequence_nr=row["sequence_nr"],
+            type=row["event_type"],
+            payload=row["payload"],
+            content_type=row["content_type"],
+            tags=tuple(row["tags"]),
+            metadata=row["metadata"],
+            timestamp_ms=row["timestamp_ms"],
+        )
+        for row in table.rows(persistence_id, after)
+    ]

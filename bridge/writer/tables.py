@@ -11,10 +11,22 @@ from sqlalchemy import BigInteger, Column, Dialect, Integer, LargeBinary, MetaDa
 from sqlalchemy.dialects.postgresql import ARRAY, JSONB
 from sqlalchemy.types import TypeDecorator
 
-__all__ = ["MYSQL_DIALECTS", "bridge_counter", "bridge_events", "counted_events", "metadata"]
+__all__ = [
+    "MYSQL_DIALECTS",
+    "bridge_counter",
+    "bridge_events",
+    "counted_events",
+    "json_text",
+    "metadata",
+]
 
 MYSQL_DIALECTS: Final = ("mysql", "mariadb")
 """SQLAlchemy's dialect names, which follow the URL's scheme."""
+
+
+def json_text(value: object) -> str:
+    """Return tags or metadata as a text column stores them."""
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
 class _JsonText(TypeDecorator[Any]):
@@ -24,7 +36,7 @@ class _JsonText(TypeDecorator[Any]):
     cache_ok = True
 
     def process_bind_param(self, value: Any | None, dialect: Dialect) -> str | None:  # noqa: ARG002
-        return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+        return json_text(value)
 
     def process_result_value(self, value: str | None, dialect: Dialect) -> Any | None:  # noqa: ARG002
         return None if value is None else json.loads(value)

@@ -1,0 +1,39 @@
+"""The operations on `bridge_events` that appending and reading need from a caller's connection."""
+
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from typing import Protocol
+
+from bridge.writer.encoding import EventRow
+
+__all__ = ["EventTable"]
+
+
+class EventTable(Protocol):
+    """`bridge_events` and `bridge_counter`, in the caller's transaction. No method commits."""
+
+    def join_transaction(self) -> None:
+        """Ensure that the next statements are part of a transaction. Raises ConfigError.
+
+        On SQLite this takes the write lock, which makes the head final. Python's sqlite3 also
+        begins a transaction only at a writing statement; without one, a savepoint would be
+        outermost, and its release a commit.
+        """
+
+    def head(self, persistence_id: str) -> int:
+        """Return an entity's last sequence number, or 0."""
+
+    def rows(self, persistence_id: str, after: int) -> list[EventRow]:
+        """Return an entity's rows with a sequence number above `after`, in order."""
+
+    def savepoint(self) -> AbstractContextManager[object]:
+        """Undo a block's statements if it raises."""
+
+    def advance_counter(self, count: int) -> int | None:
+        """Add to the counter and lock it. Return its new value, or None if it has no row."""
+
+    def insert(self, rows: Sequence[EventRow], first_id: int | None) -> None:
+        """Insert rows in order, with ids from `first_id`, or from the database if that is None."""
+
+    def violation(self, error: Exception) -> BaseException | None:
+        """Return the driver's own error if `error` reports a violated constraint."""

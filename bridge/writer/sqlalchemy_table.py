@@ -1,0 +1,87 @@
+"""`bridge_events` through a connection of SQLAlchemy, on any dialect."""
+
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from typing import Any, cast
+
+from sqlalchemy import Connection, CursorResult, Executable, false, func, insert, select, update
+from sqlalchemy.exc import IntegrityError
+
+from bridge.errors import ConfigError
+from bridge.writer.encoding import EventRow
+from bridge.writer.tables import bridge_counter, bridge_events, counted_events
+
+__all__ = ["SqlAlchemyTable", "head_of"]
+
+
+def head_of(connection: Connection, persistence_id: str, options: dict[str, Any]) -> int:
+    """Return the last sequence number of an id that is already validated."""
+    statement = select(func.coalesce(func.max(bridge_events.c.sequence_nr), 0)).where(
+        bridge_events.c.persistence_id == persistence_id
+    )
+    head: int = connection.execute(statement, execution_options=options).scalar_one()
+    return head
+
+
+class SqlAlchemyTable:
+    """An `EventTable` whose statements run with the execution options `options`."""
+
+    def __init__(self, connection: Connection, options: dict[str, Any]) -> None:
+        self._connection = connection
+        self._options = options
+
+    def join_transaction(self) -> None:
+        if self._is_autocommit():
+            raise ConfigError(
+                "append got a connection in AUTOCOMMIT mode: its events would not commit together "
+                "with your own changes",
+                "use a connection with transactions (leave isolation_level at its default)",
+            )
+
+    def _is_autocommit(self) -> bool:
+        connection = self._connection
+        if connection.dialect.name == "sqlite":
+            self._execute(update(bridge_events).values(event_type="").where(false()))
+            driver_connection: Any = connection.connection.driver_connection
+            return not driver_connection.in_transaction
+        if not connection.in_transaction():
+            connection.begin()
+        dbapi_connection: Any = connection.connection.dbapi_connection
+        try:
+            return connection.dialect.detect_autocommit_setting(dbapi_connection)
+        except NotImplementedError:  # not every dialect supports it
+            return connection.get_execution_options().get("isolation_level") == "AUTOCOMMIT"
+
+    def head(self, persistence_id: str) -> int:
+        return head_of(self._connection, persistence_id, self._options)
+
+    def rows(self, persistence_id: str, after: int) -> list[EventRow]:
+        columns = bridge_events.c
+        statement = (
+            select(bridge_events)
+            .where(columns.persistence_id == persistence_id, columns.sequence_nr > after)
+            .order_by(columns.sequence_nr)
+        )
+        return cast(list[EventRow], self._execute(statement).mappings().all())
+
+    def savepoint(self) -> AbstractContextManager[object]:
+        return self._connection.begin_nested()
+
+    def advance_counter(self, count: int) -> int | None:
+        last = bridge_counter.c.last
+        self._execute(update(bridge_counter).values(last=last + count))
+        highest: int | None = self._execute(select(last)).scalar_one_or_none()
+        return highest
+
+    def insert(self, rows: Sequence[EventRow], first_id: int | None) -> None:
+        if first_id is None:
+            self._execute(insert(bridge_events), rows)
+        else:
+            numbered = [{**row, "ordering": id_} for id_, row in enumerate(rows, first_id)]
+            self._execute(insert(counted_events), numbered)
+
+    def violation(self, error: Exception) -> BaseException | None:
+        return error.orig if isinstance(error, IntegrityError) else None
+
+    def _execute(self, statement: Executable, rows: Any = None) -> CursorResult[Any]:
+        return self._connection.execute(statement, rows, execution_options=self._options)
