@@ -169,6 +169,8 @@ class DjangoTable(_DriverTable):
             raise
 
     def violation(self, error: Exception) -> BaseException | None:
+        if self._connection.needs_rollback:
+            return None  # no statement could find out more
         cause = error.__cause__  # Django wraps the driver's errors
         return cause if isinstance(cause, self._connection.Database.IntegrityError) else None
 
