@@ -11,18 +11,18 @@ __all__ = ["log_start", "logged_end"]
 
 def log_start(command: str, port: int | None, **details: object) -> None:
     """Log the start line; `port` is the service port, if one is open."""
-    import structlog  # noqa: PLC0415 - slow; help does without it
+    from bridge.logs import get_logger  # noqa: PLC0415 - slow; help does without it
 
-    log = structlog.get_logger("bridge.cli")
+    log = get_logger("bridge.cli")
     log.info("started", command=command, version=__version__, service_port=port, **details)
 
 
 @contextmanager
 def logged_end() -> Iterator[None]:
     """Log ``stopped`` or ``fatal`` on exit, so that log collectors see fatal errors too."""
-    import structlog  # noqa: PLC0415 - slow; help does without it
+    from bridge.logs import get_logger  # noqa: PLC0415 - slow; help does without it
 
-    log = structlog.get_logger("bridge.cli")
+    log = get_logger("bridge.cli")
     try:
         yield
     except BridgeError as error:

@@ -163,9 +163,9 @@ def _interrupt() -> None:
 
 def _rounds(watch: "VerifyWatcher", interval_s: float, stop: StopRequest) -> Iterator["Round"]:
     """Yield rounds until stopped. An outage is fatal in the first round and retried later."""
-    import structlog
+    from bridge.logs import get_logger
 
-    log = structlog.get_logger("bridge.verify")
+    log = get_logger("bridge.verify")
     yield watch.round()
     while not stop.received:  # a finalizer may have swallowed the KeyboardInterrupt
         time.sleep(interval_s)

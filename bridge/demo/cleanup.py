@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
 
-import structlog
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
@@ -16,11 +15,12 @@ from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import to_bridge_error
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.logs import get_logger
 from bridge.retry import attempts
 
 __all__ = ["remove_topics_on_exit", "warn_if_not_removed"]
 
-_log = structlog.get_logger("bridge.demo")
+_log = get_logger("bridge.demo")
 
 _GONE = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.GROUP_ID_NOT_FOUND}
 _TRANSIENT = {

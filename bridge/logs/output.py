@@ -1,4 +1,4 @@
-"""Configure the format and destination of log lines.
+"""Configure the format and destination of the command's log lines. The library never does.
 
 The loggers of libraries use the same format, so librdkafka can be given
 ``logging.getLogger("bridge.kafka")``.
@@ -11,13 +11,17 @@ from typing import Final, TextIO
 import structlog
 from structlog.typing import EventDict, Processor, WrappedLogger
 
+from bridge.logs.logger import EventMessage, redact_fields
 from bridge.logs.messages import MESSAGES
 from bridge.logs.rate_limit import ClientLogLimit
-from bridge.redact import MASK, is_secret_name, redact
 
 __all__ = ["bind_process", "configure_logging", "redact_event"]
 
 _LOGGER: Final = "bridge"
+_QUIETER: Final = {
+    "cassandra": logging.CRITICAL,  # logs each failure that it raises, and each unreachable node
+    "pymysqlreplication": logging.ERROR,  # warns of reconnecting, which bridge prevents
+}
 
 _process_fields: dict[str, str] = {}
 
@@ -42,7 +46,7 @@ def configure_logging(level: str, stream: TextIO | None = None) -> None:
     handler.addFilter(ClientLogLimit())
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
-            foreign_pre_chain=[*shared, structlog.stdlib.ExtraAdder(["suppressed"])],
+            foreign_pre_chain=[_unpack_event, *shared, structlog.stdlib.ExtraAdder(["suppressed"])],
             processors=[
                 structlog.stdlib.ProcessorFormatter.remove_processors_meta,
                 structlog.processors.format_exc_info,
@@ -54,7 +58,10 @@ def configure_logging(level: str, stream: TextIO | None = None) -> None:
     )
     logging.basicConfig(level=logging.WARNING, handlers=[handler], force=True)
     logging.getLogger(_LOGGER).setLevel(level.upper())
+    for library, threshold in _QUIETER.items():
+        logging.getLogger(library).setLevel(threshold)
     logging.captureWarnings(True)
+    # For handlers that log with structlog.
     structlog.configure(
         processors=[
             structlog.stdlib.filter_by_level,
@@ -77,6 +84,14 @@ def _shared_processors() -> list[Processor]:
     ]
 
 
+def _unpack_event(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+    """Replace the text of one of bridge's records by its event and fields."""
+    message = event["_record"].msg
+    if isinstance(message, EventMessage):
+        return {**event, **message.fields, "event": message.event}
+    return event
+
+
 def _add_context(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
     """Add the process's fields and a message; a library's line is its own message."""
     name = str(event.get("event"))
@@ -92,19 +107,4 @@ def _renderer(*, terminal: bool) -> Processor:
 
 def redact_event(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
     """Structlog processor: mask secrets in every value of a log line, however deeply nested."""
-    return {key: _clean(str(key), value) for key, value in event.items()}
-
-
-def _clean(key: str, value: object) -> object:
-    if is_secret_name(key):
-        return MASK
-    match value:
-        case None | bool() | int() | float():
-            return value
-        case dict():
-            return {k: _clean(str(k), v) for k, v in value.items()}
-        case list() | tuple() | set() | frozenset():
-            return [_clean("", item) for item in value]
-        case _:
-            # The renderer would print its repr after redaction has run.
-            return redact(value if isinstance(value, str) else repr(value))
+    return redact_fields(event)

@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from bridge.logs.logger import EventMessage
+
 __all__ = ["ClientLogLimit"]
 
 _CLIENTS = (
@@ -48,7 +50,7 @@ class ClientLogLimit(logging.Filter):
         self._kinds: dict[str, _Kind] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
-        ours = isinstance(record.msg, dict)  # as structlog passes its lines
+        ours = isinstance(record.msg, EventMessage | dict)  # structlog passes a dict
         if ours or record.levelno < logging.WARNING or not record.name.startswith(_CLIENTS):
             return True
         try:

@@ -10,14 +10,13 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
-import structlog
-
 from bridge.config import Config
 from bridge.envelope.pause_codec import OPERATOR, Pause
 from bridge.errors import BridgeError, FencedError, PausedError
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import pause_store
 from bridge.kafka.state.pauses import KafkaPauses
+from bridge.logs import get_logger
 from bridge.ops.identity import operator_name
 from bridge.relay.factory import process_name, require_no_running_relays
 from bridge.relay.shard.internal_topics import ensure_internal_topics
@@ -25,7 +24,7 @@ from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
 
 __all__ = ["pause_relays", "relays_paused", "resume_relays"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 LEASE_MS = 30_000
 """A command's pause ends this long after its last renewal, so a killed command leaves none."""

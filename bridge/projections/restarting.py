@@ -5,16 +5,15 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.errors import BridgeError
+from bridge.logs import get_logger
 from bridge.projections.running import ProjectionHealth
 from bridge.projections.worker.loop import Worker
 
 __all__ = ["RestartingWorker"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 RESTART_PAUSE = Backoff(first_ms=1_000, max_ms=60_000)
 

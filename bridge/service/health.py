@@ -4,15 +4,15 @@ import threading
 from dataclasses import dataclass
 from typing import Any, Literal, Protocol
 
-import structlog
 from prometheus_client import CollectorRegistry
 
 from bridge.errors import BridgeError, ErrorCode, needs_operator
+from bridge.logs import get_logger
 from bridge.redact import redact
 
 __all__ = ["Health", "HealthLog", "Monitor", "ProcessState", "error_json"]
 
-_log = structlog.get_logger("bridge.service")
+_log = get_logger("bridge.service")
 
 ProcessState = Literal[
     "starting",

@@ -7,13 +7,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-import structlog
-
 from bridge.errors import BridgeError, UnavailableError
+from bridge.logs import get_logger
 
 __all__ = ["OVERDUE_S", "CheckOutcome", "PeriodicCheck", "failure_of", "overdue", "run_checks"]
 
-_log = structlog.get_logger("bridge.service")
+_log = get_logger("bridge.service")
 
 T = TypeVar("T")
 

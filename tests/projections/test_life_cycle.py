@@ -9,7 +9,6 @@ import psycopg
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from ruamel.yaml import YAML
-from structlog.testing import capture_logs
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.murmur2 import partition_of
@@ -17,6 +16,7 @@ from bridge.errors import OperatorError, UnavailableError
 from bridge.projections import MemoryStore, Projection, SqlStore
 from bridge.projections.stores.base import BusyError
 from tests.hostile.relays import Bridge
+from tests.logs.capture import capture_logs
 from tests.projections.shop import Shop, catch_up, numbers, soon
 from tests.waiting import wait_until
 

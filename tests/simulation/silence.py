@@ -4,20 +4,16 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-import structlog
-
 __all__ = ["silenced"]
 
 
 @contextmanager
 def silenced() -> Iterator[None]:
     """Only critical messages are logged inside."""
-    before = structlog.get_config()
-    structlog.configure(
-        wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL),
-        cache_logger_on_first_use=False,
-    )
+    logger = logging.getLogger("bridge")
+    before = logger.level
+    logger.setLevel(logging.CRITICAL)
     try:
         yield
     finally:
-        structlog.configure(**before)
+        logger.setLevel(before)

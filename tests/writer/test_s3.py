@@ -10,7 +10,6 @@ from uuid import uuid4
 
 import pytest
 from botocore.exceptions import ReadTimeoutError
-from structlog.testing import capture_logs
 
 from bridge.errors import ConfigError, UnavailableError
 from bridge.writer import Event, InvalidEventError, SequenceConflictError
@@ -18,6 +17,7 @@ from bridge.writer.s3 import BYTES_MAX, EVENTS_MAX, append
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.requests import Send, intercepted, refused
 from tests.journals.s3.subject import S3Subject
+from tests.logs.capture import capture_logs
 from tests.services.s3 import S3Server
 from tests.waiting import wait_until
 

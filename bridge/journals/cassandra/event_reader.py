@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, count
 
-import structlog
 from cassandra import ReadFailure
 from cassandra.cluster import ResponseFuture, Session
 
@@ -15,11 +14,12 @@ from bridge.errors import SetupError
 from bridge.journals.cassandra.grouped_reads import GroupedReads
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable, Slice
+from bridge.logs import get_logger
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraEventReader"]
 
-_log = structlog.get_logger("bridge.journals.cassandra")
+_log = get_logger("bridge.journals.cassandra")
 
 _AT_ONCE = 32
 """Entities that are queried concurrently."""

@@ -9,18 +9,18 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, islice
 from operator import itemgetter
 
-import structlog
 from cassandra import InvalidRequest, ReadFailure
 from cassandra.cluster import ResponseFuture, Session
 
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange
 from bridge.journals.cassandra.table import CassandraTable
+from bridge.logs import get_logger
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["GroupedReads"]
 
-_log = structlog.get_logger("bridge.journals.cassandra")
+_log = get_logger("bridge.journals.cassandra")
 
 _MAX_ENTITIES = 20
 """Partitions in one query; each is a read that its coordinator must wait for."""

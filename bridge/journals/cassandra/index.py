@@ -11,19 +11,19 @@ from contextlib import contextmanager
 from itertools import groupby, islice
 from operator import itemgetter
 
-import structlog
 from cassandra import ReadFailure
 from cassandra.cluster import ResponseFuture, Session
 
 from bridge.core.watermark.requests import IndexKey, IndexRead
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
+from bridge.logs import get_logger
 from bridge.writer.cassandra.driver import bound
 from bridge.writer.cassandra.index import HOUR_MS, SLOTS
 
 __all__ = ["TagIndex", "TimeIndex"]
 
-_log = structlog.get_logger("bridge.journals.cassandra")
+_log = get_logger("bridge.journals.cassandra")
 
 _BUCKETS_BACK = 48
 """Limit for the buckets to scan; each costs a request for each lane, even if it is empty."""

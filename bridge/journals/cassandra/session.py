@@ -1,6 +1,5 @@
 """Connect to a Cassandra cluster, and translate the driver's errors."""
 
-import logging
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -37,9 +36,6 @@ from bridge.journals.cassandra.tls import TLS_OPTIONS, Tls
 from bridge.writer.cassandra.driver import DRIVER_ERRORS
 
 __all__ = ["CassandraSession", "CassandraUrl", "cassandra_errors"]
-
-# The driver also logs each failure that it raises, and each node that it cannot reach.
-logging.getLogger("cassandra").setLevel(logging.CRITICAL)
 
 _CONNECT_S = 5.0
 _REQUEST_S = 12.0

@@ -10,15 +10,14 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from concurrent.futures import Executor
 
-import structlog
-
 from bridge.core.watermark.requests import IndexKey, IndexRead
 from bridge.journals.dynamodb.stream_shards import POLL_MS, StreamShards
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import dynamodb_errors
 
 __all__ = ["StreamFeed"]
 
-_log = structlog.get_logger("bridge.journals.dynamodb")
+_log = get_logger("bridge.journals.dynamodb")
 
 _BEGINNING: IndexKey = (0, "", 0)
 _STREAM_RETENTION_MS = 86_400_000

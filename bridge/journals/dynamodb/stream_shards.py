@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-import structlog
 from botocore.exceptions import ClientError
 
 from bridge.core.model.backoff import Backoff
@@ -15,11 +14,12 @@ from bridge.core.watermark.requests import IndexKey
 from bridge.errors import UnavailableError
 from bridge.journals.dynamodb.stream_images import StreamImages
 from bridge.journals.dynamodb.table import DynamodbTable
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import THROTTLED, error_code
 
 __all__ = ["POLL_MS", "StreamShards"]
 
-_log = structlog.get_logger("bridge.journals.dynamodb")
+_log = get_logger("bridge.journals.dynamodb")
 
 POLL_MS = 250
 """Pause between two polls of a shard, which allows five requests a second for all its readers."""

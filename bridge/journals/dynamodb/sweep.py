@@ -4,17 +4,17 @@ import json
 from concurrent.futures import Executor
 from typing import Any, NamedTuple
 
-import structlog
 from botocore.exceptions import ClientError
 
 from bridge.core.watermark.requests import EntitiesListed
 from bridge.journals.dynamodb.table import DynamodbTable
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import THROTTLED, dynamodb_errors, error_code
 from bridge.writer.dynamodb.items import HEADS_INDEX, Item
 
 __all__ = ["EntityLister"]
 
-_log = structlog.get_logger("bridge.journals.dynamodb")
+_log = get_logger("bridge.journals.dynamodb")
 
 _SEGMENTS = 4
 """Segments of the parallel scan. A sweep in progress keeps the number that it started with."""

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from typing import Any
 
-import structlog
 from pymongo.read_concern import ReadConcern
 
 from bridge.core.model.paging import PageLimits
@@ -13,10 +12,11 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange, EventsRead, leading_ranges
 from bridge.journals.mongodb.client import Documents, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
+from bridge.logs import get_logger
 
 __all__ = ["MongodbEventReader", "events_of"]
 
-_log = structlog.get_logger("bridge.journals.mongodb")
+_log = get_logger("bridge.journals.mongodb")
 
 _HIGHEST = 2**63 - 1
 _NUMBER = attrgetter("sequence_nr")

@@ -3,17 +3,17 @@
 from base64 import b64decode
 from typing import Annotated
 
-import structlog
 from pydantic import BaseModel, Field, ValidationError
 
 from bridge.core.model.rows import JournalRow
+from bridge.logs import get_logger
 from bridge.writer.events import BIGINT_MAX, BIGINT_MIN
 from bridge.writer.s3.keys import SIZE_UNIT, append_key, entity_name, persistence_id_of
 from bridge.writer.s3.objects import JournalObjects
 
 __all__ = ["read_append"]
 
-_log = structlog.get_logger("bridge.s3")
+_log = get_logger("bridge.s3")
 
 
 class _Event(BaseModel, strict=True):

@@ -6,14 +6,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from itertools import islice
 
-import structlog
-
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection, error
 from bridge.journals.ports.journal import Installer
 from bridge.journals.s3.lifecycle import Lifecycle
 from bridge.journals.s3.session import S3Session
 from bridge.journals.shared.messages import holds_events, refuse_role
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3.keys import EVENTS, INDEX, MANIFEST, STATE
 from bridge.writer.s3.objects import FORMAT, LISTED_MAX, JournalObjects
@@ -22,7 +21,7 @@ __all__ = ["S3Installer"]
 
 _FOLDERS = (EVENTS, INDEX, STATE)
 
-_log = structlog.get_logger("bridge.s3")
+_log = get_logger("bridge.s3")
 
 PROBES = f"{STATE}probe."
 """The key prefix of the probe objects."""

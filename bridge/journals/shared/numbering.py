@@ -9,10 +9,9 @@ import json
 from dataclasses import asdict, dataclass
 from typing import Final, Self
 
-import structlog
-
 from bridge.errors import SetupError
 from bridge.layouts import Layout
+from bridge.logs import get_logger
 
 __all__ = [
     "NUMBERING_KEY",
@@ -25,7 +24,7 @@ __all__ = [
 NUMBERING_KEY: Final = "log_numbers"
 """The key of a reader's `Numbering` in `bridge_state`."""
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 
 @dataclass(frozen=True, slots=True)

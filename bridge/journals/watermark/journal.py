@@ -7,8 +7,6 @@ import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import Any
 
-import structlog
-
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.paging import PageLimits
@@ -35,6 +33,7 @@ from bridge.drivers.failures import not_connected
 from bridge.journals.ports.heads import HeadsView
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.watermark.store import ChangeFeed, StoreWithFeed, UnorderedStore
+from bridge.logs import get_logger
 
 __all__ = ["WatermarkJournal"]
 
@@ -43,7 +42,7 @@ _TIME_PERIOD_MS = 1_000.0
 _PERIOD_MS = 10_000.0
 """Pause between two warnings of one kind; `bridge status` has the exact counts."""
 
-_log = structlog.get_logger("bridge.journals.watermark")
+_log = get_logger("bridge.journals.watermark")
 
 
 class WatermarkJournal:

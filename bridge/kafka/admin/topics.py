@@ -5,7 +5,6 @@ from concurrent.futures import Future
 from functools import partial
 from typing import TypeVar
 
-import structlog
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import (
     AdminClient,
@@ -38,6 +37,7 @@ from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
+from bridge.logs import get_logger
 from bridge.retry import attempts
 
 __all__ = [
@@ -50,7 +50,7 @@ __all__ = [
 
 T = TypeVar("T")
 
-_log = structlog.get_logger("bridge.kafka")
+_log = get_logger("bridge.kafka")
 
 _METADATA_PAUSE_S = 0.02
 

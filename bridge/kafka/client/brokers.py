@@ -3,18 +3,17 @@
 from dataclasses import dataclass
 from functools import cache
 
-import structlog
-
 from bridge.config import Config
 from bridge.config.security import SecurityWarning
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.factory import kafka_settings, kafka_topics
 from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.logs import get_logger
 
 __all__ = ["Brokers", "brokers_of"]
 
-_log = structlog.get_logger("bridge.kafka")
+_log = get_logger("bridge.kafka")
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-import structlog
 from confluent_kafka import Consumer, ConsumerGroupState, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
 
@@ -29,12 +28,13 @@ from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 from bridge.retry import attempts
 
 __all__ = ["GroupInspector", "GroupMember", "GroupMembership", "relay_group_name"]
 
-_log = structlog.get_logger("bridge.kafka")
+_log = get_logger("bridge.kafka")
 
 
 _SETTLE_S = 10.0

@@ -3,16 +3,16 @@
 from collections.abc import Iterable
 from typing import Any
 
-import structlog
 from confluent_kafka import KafkaException, Producer
 
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage
+from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 
 __all__ = ["ThrottleLogger", "delivery_timeout_error"]
 
-_log = structlog.get_logger("bridge.kafka")
+_log = get_logger("bridge.kafka")
 
 _QUIET_S = 30.0
 """A throttled client gets an event with every response."""

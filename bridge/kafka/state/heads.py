@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
-import structlog
 from confluent_kafka import KafkaException
 
 from bridge.core.model.published_head import PublishedHead
@@ -22,10 +21,11 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.state.state_partition import StatePartition
+from bridge.logs import get_logger
 
 __all__ = ["CachedOffset", "HeadsCache", "KafkaHeads"]
 
-_log = structlog.get_logger("bridge.kafka.heads")
+_log = get_logger("bridge.kafka.heads")
 
 _CHUNK_SIZE = 20_000
 """Heads per write to the cache, which bounds the memory for reading them."""

@@ -4,8 +4,6 @@ import time
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position
@@ -14,10 +12,11 @@ from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_journal
 from bridge.layouts import reference
+from bridge.logs import get_logger
 
 __all__ = ["all_pages", "event_id_of", "id_column", "id_header", "own_source", "rows_from"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 STALL_PAUSE_S = 0.1
 """Poll interval while the journal is stalled."""

@@ -4,8 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
@@ -27,6 +25,7 @@ from bridge.kafka.admin.topics import cursor_topic_name, dead_letter_topic_name,
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import cursor_store, parked_store, routing_of
 from bridge.kafka.state.cursors import KafkaCursorStore
+from bridge.logs import get_logger
 from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
 from bridge.relay.factory import process_name, require_no_running_relays
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -34,7 +33,7 @@ from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingS
 
 __all__ = ["Resharder"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 
 class Resharder:

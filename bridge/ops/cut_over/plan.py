@@ -5,8 +5,6 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import UnreadableRow
@@ -17,6 +15,7 @@ from bridge.journals.registry import open_health
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.factory import topic_names
+from bridge.logs import get_logger
 from bridge.ops.audit.journal_rows import event_id_of, id_column, own_source, rows_from
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
 from bridge.ops.audit.topics import read_messages
@@ -35,7 +34,7 @@ __all__ = ["Choices", "CutOverPlan", "refusal"]
 _REINSTALL = "run `bridge uninstall --drop-events` and `bridge init` while the connector runs"
 _IMPORT = "`bridge import debezium` prints the connector's settings"
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _SHOWN = 3
 _NO_TOPIC = PartitionState(PartitionEvidence(), False, False, True, None)

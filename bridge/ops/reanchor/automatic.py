@@ -5,8 +5,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from itertools import groupby
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.lost_events import LostEvent, LostEvents
@@ -15,6 +13,7 @@ from bridge.errors import BridgeError, FencedError, OperatorError
 from bridge.journals.registry import open_health
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, read_parked
+from bridge.logs import get_logger
 from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.pause import relays_paused
 from bridge.ops.reanchor.reanchorer import Reanchorer
@@ -23,7 +22,7 @@ from bridge.relay.factory import require_no_running_relays
 
 __all__ = ["AutomaticReanchoring"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _BEGUN_BY = "reanchoring-relay"
 """The note with the cursors' owner during an automatic re-anchoring. If the owner is another one,

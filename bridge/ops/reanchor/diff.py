@@ -4,8 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import TextIO
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
@@ -18,6 +16,7 @@ from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
+from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers
 from bridge.ops.audit.journal_rows import id_column, own_source, rows_from
 from bridge.ops.audit.placement import Placement, grown_topics
@@ -31,7 +30,7 @@ from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
 
 __all__ = ["TopicDiff", "tag_topics"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _PUBLISHED_UNTIL = "published-until"
 """The note with the time of the relays' last commit, which re-anchoring removes from cursors."""

@@ -5,8 +5,6 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.relay.reanchoring import begin_reanchoring, finish_reanchoring
@@ -18,6 +16,7 @@ from bridge.journals.registry import open_journal
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import routing_of
+from bridge.logs import get_logger
 from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
 from bridge.ops.cursors.show import read_cursors
 from bridge.ops.reanchor.start_point import find_start_point
@@ -29,7 +28,7 @@ from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingS
 
 __all__ = ["CursorReset"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 
 class CursorReset:

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Self
 
-import structlog
 from sqlalchemy import URL, Connection, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
@@ -20,6 +19,7 @@ from bridge.core.projection.offsets import (
     eviction_offset,
 )
 from bridge.errors import ConfigError, OperatorError
+from bridge.logs import get_logger
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import StoreControl
 from bridge.projections.stores.database import ReadModelDatabase, guard_of
@@ -32,7 +32,7 @@ from bridge.projections.stores.tables import ProjectionTables, matching
 
 __all__ = ["SqlStore"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 CLAIM_WAIT_S = 2
 """How long one attempt to claim waits for a transaction of the former owner."""

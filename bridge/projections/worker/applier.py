@@ -7,8 +7,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer, RetryPolicy
@@ -17,6 +15,7 @@ from bridge.envelope.inbound import InboundRecord, MalformedRecordError
 from bridge.envelope.placed_headers import own_headers
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
+from bridge.logs import get_logger
 from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import (
@@ -43,7 +42,7 @@ from bridge.projections.worker.ports import WorkerObserver
 
 __all__ = ["Applier"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 

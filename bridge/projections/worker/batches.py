@@ -6,19 +6,18 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-import structlog
-
 from bridge.core.projection.offsets import AppliedEvents, EntityKey, IncomingEvent, PartitionKey
 from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
+from bridge.logs import get_logger
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.ports import WorkerObserver
 
 __all__ = ["BatchBuilder", "BatchItem", "EventBatch", "index_of", "log_fields"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 _new = tuple.__new__
 """Makes a named tuple twice as fast as its own constructor; this runs for every event."""

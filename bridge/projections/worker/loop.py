@@ -7,8 +7,6 @@ from contextlib import suppress
 from functools import partial
 from itertools import count
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.formats.decoder import PayloadDecoder
@@ -16,6 +14,7 @@ from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.acl.errors import is_acl_missing_at_start
+from bridge.logs import get_logger
 from bridge.projections.running import ProjectionHealth
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
@@ -27,7 +26,7 @@ from bridge.projections.worker.switch_barrier import SwitchBarrier
 
 __all__ = ["Worker", "require_same_tags"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 REVOCATION_S = 8.0
 """How long a rebalance waits for the batch in flight; after that the batch is fenced."""

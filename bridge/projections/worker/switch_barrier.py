@@ -8,20 +8,19 @@ import asyncio
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-import structlog
-
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.envelope.inbound import InboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
+from bridge.logs import get_logger
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["SwitchBarrier"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 
 class SwitchBarrier:

@@ -11,8 +11,6 @@ from concurrent import futures
 from contextlib import contextmanager
 from typing import Final
 
-import structlog
-
 from bridge.config import Config
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ErrorCode, FencedError, PausedError
@@ -20,6 +18,7 @@ from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.client.lifecycle import in_background
 from bridge.kafka.factory import pause_store, relay_group
 from bridge.kafka.state.pauses import KafkaPauses
+from bridge.logs import get_logger
 from bridge.relay.factory import require_no_running_relays
 from bridge.relay.process.takeover_check import TakeoverCheck
 from bridge.relay.shard.observer import InstanceReport
@@ -43,7 +42,7 @@ _REFUSALS: Final[tuple[ErrorCode, ...]] = (
 _MIN_PERIOD_S = 1.0
 _STOP_CHECK_S = 0.05
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _PERIOD_S = 0.5
 _RETRY_S = 5.0

@@ -4,11 +4,10 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.errors import BridgeError, FencedError, PausedError, UnavailableError
 from bridge.kafka.acl.errors import AclError
+from bridge.logs import get_logger
 from bridge.relay.process.shard_task import ShardTask
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.observer import InstanceReport, ShardReport
@@ -24,7 +23,7 @@ __all__ = [
     "StandaloneMembership",
 ]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _PURGING_SHARD = 0
 """The owner of this shard purges the outbox, because every journal has exactly one shard 0."""

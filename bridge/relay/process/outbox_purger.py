@@ -9,8 +9,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.parking import ParkedEntity
@@ -18,12 +16,13 @@ from bridge.errors import BridgeError
 from bridge.journals.ports.outbox import Outbox
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
+from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 from bridge.relay.shard.runtime import Inbox, Runtime, Task
 
 __all__ = ["JournalProgress", "OutboxPurger", "published_by_all"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 PERIOD_MS = 10_000.0
 """How often to check for rows to purge."""

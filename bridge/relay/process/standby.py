@@ -5,18 +5,17 @@ It only saves time. A takeover still fences first, and then reads cursor and hea
 
 from dataclasses import dataclass
 
-import structlog
-
 from bridge.errors import BridgeError
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.heads import KafkaHeads
+from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["ShardClients", "Standby"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _PERIOD_MS = 5_000.0
 _CLOSE_WAIT_MS = 1_000.0

@@ -4,12 +4,11 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Protocol
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ConfigError, OperatorError, PausedError, needs_operator
+from bridge.logs import get_logger
 from bridge.relay.factory import process_name, slot_holder
 from bridge.relay.process.gate import RelayGate
 from bridge.relay.shard.observer import InstanceReport
@@ -17,7 +16,7 @@ from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["Instance", "Reanchor", "RelaySupervisor"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _OUTAGE_RETRY = Backoff(500, 5_000)
 _RECHECK_MS = 10_000.0

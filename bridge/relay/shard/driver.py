@@ -4,8 +4,6 @@ from collections import deque
 from dataclasses import replace
 from functools import partial
 
-import structlog
-
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.core.relay.accumulator import ParkingCounts
 from bridge.core.relay.effects import (
@@ -31,6 +29,7 @@ from bridge.core.relay.machine import Phase, RelayMachine
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.acl.errors import is_acl_missing_at_start
+from bridge.logs import get_logger
 from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
@@ -39,7 +38,7 @@ from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["RelayDriver"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 FENCED_ALARM = 3
 """This many fencings within a minute raise an alarm: two relays are probably competing."""

@@ -9,8 +9,6 @@ describes the algorithm that prevents this.
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-import structlog
-
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.sharding import Shard
@@ -35,13 +33,14 @@ from bridge.envelope.transactions import (
 from bridge.errors import UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
+from bridge.logs import get_logger
 from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.stale_reads import StaleReadGuard
 
 __all__ = ["RecoveredState", "TransactionRecovery"]
 
-_log = structlog.get_logger("bridge.relay")
+_log = get_logger("bridge.relay")
 
 _SETTLE_MS = 1_000.0
 """How long to wait for markers before a transaction counts as hanging. The wait only saves work:

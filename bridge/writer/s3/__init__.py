@@ -10,10 +10,10 @@ from base64 import b64encode
 from collections.abc import Callable, Sequence
 from typing import Any
 
-import structlog
 from botocore.exceptions import BotoCoreError, ClientError
 
 from bridge.errors import UnavailableError
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import APPEND_AGAIN, require_client, s3_errors
 from bridge.writer.encoding import EventFields, check_append, encode_events, wall_clock_ms
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
@@ -29,7 +29,7 @@ EVENTS_MAX = SIZE_UNIT - 1
 BYTES_MAX = 8 * 1024 * 1024
 """Bytes per append, with payloads in Base64: a relay holds several whole objects in memory."""
 
-_log = structlog.get_logger("bridge.s3")
+_log = get_logger("bridge.s3")
 
 
 def append(

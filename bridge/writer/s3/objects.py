@@ -5,10 +5,10 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, TypeVar
 
-import structlog
 from botocore.exceptions import ClientError
 
 from bridge.errors import ConfigError, SetupError
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import error_code
 from bridge.writer.s3.keys import MANIFEST, ListedAppend, entity_folder
 
@@ -24,7 +24,7 @@ _PREFIX = re.compile(r"[\w=-][\w.=-]*(/[\w=-][\w.=-]*)*", re.ASCII)
 _PREFIX_MAX = 200
 """It is part of the name of a lifecycle rule, which has at most 255 characters."""
 
-_log = structlog.get_logger("bridge.s3")
+_log = get_logger("bridge.s3")
 
 T = TypeVar("T")
 

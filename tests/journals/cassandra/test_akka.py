@@ -5,11 +5,11 @@ from contextlib import closing
 from dataclasses import replace
 
 import pytest
-from structlog.testing import capture_logs
 
 from bridge.errors import SetupError
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.cassandra.subject import PekkoSubject
+from tests.logs.capture import capture_logs
 from tests.services.cassandra import CassandraServer
 from tests.waiting import wait_until
 

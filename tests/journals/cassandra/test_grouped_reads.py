@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 from cassandra import ConsistencyLevel, InvalidRequest
-from structlog.testing import capture_logs
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.watermark.requests import EventRange
@@ -14,6 +13,7 @@ from bridge.journals.cassandra.grouped_reads import GroupedReads
 from bridge.journals.cassandra.store import CassandraStore
 from tests.contracts.journal_subject import keys
 from tests.journals.cassandra.subject import SUBJECTS, ActorTsSubject, CassandraSubject
+from tests.logs.capture import capture_logs
 from tests.services.cassandra import CassandraServer
 from tests.services.cassandra_node import MAX_TOMBSTONES
 

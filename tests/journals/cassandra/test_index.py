@@ -3,11 +3,11 @@
 from contextlib import closing
 
 import pytest
-from structlog.testing import capture_logs
 
 from bridge.core.watermark.requests import IndexKey
 from bridge.writer.cassandra.index import HOUR_MS
 from tests.journals.cassandra.subject import SUBJECTS, CassandraSubject, PekkoSubject
+from tests.logs.capture import capture_logs
 from tests.services.cassandra import CassandraServer
 from tests.services.cassandra_node import MAX_TOMBSTONES
 

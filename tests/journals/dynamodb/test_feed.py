@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
-from structlog.testing import capture_logs
 
 from bridge.core.watermark.requests import IndexKey
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.table import DynamodbTable
+from tests.logs.capture import capture_logs
 
 NOW_MS = 1_700_000_000_000
 _BOUND = 2**62

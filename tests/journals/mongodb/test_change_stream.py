@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 from pymongo import MongoClient, WriteConcern
-from structlog.testing import capture_logs
 
 from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.positions import WatermarkPosition
@@ -16,6 +15,7 @@ from bridge.writer import Event
 from bridge.writer.mongodb import append
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.mongodb.subject import ActorTsSubject, BridgeSubject, MongodbSubject
+from tests.logs.capture import capture_logs
 from tests.services.mongodb import MongodbServer, local_mongodb
 from tests.waiting import wait_until
 

@@ -4,7 +4,6 @@ from contextlib import closing
 from dataclasses import replace
 
 import pytest
-from structlog.testing import capture_logs
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.table import MysqlTable
@@ -14,6 +13,7 @@ from bridge.journals.ports.verify import RowState
 from bridge.layouts import LAYOUTS
 from tests.contracts.journal_subject import Reading
 from tests.journals.mysql.subject import MysqlSubject
+from tests.logs.capture import capture_logs
 from tests.services.mysql import numbers
 
 _ORDERED = replace(LAYOUTS["debezium-outbox"], id="n")

@@ -5,7 +5,6 @@ from threading import Barrier
 from typing import Any
 
 import pytest
-from structlog.testing import capture_logs
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.watermark.requests import EventRange
@@ -17,6 +16,7 @@ from bridge.writer.s3.keys import append_key
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.requests import Send, intercepted, recorded, refused
 from tests.journals.s3.subject import S3Subject
+from tests.logs.capture import capture_logs
 
 # Servers that keep folders put "a/" before "a-b/", against the order of the bytes.
 _IDS = ("a", "a-b", "a0", "A", "a/b", "..", "%2F +,", "=61", "\U0001f600" * 255, "\U0001f600" * 254)

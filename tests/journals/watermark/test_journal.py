@@ -2,8 +2,6 @@
 
 from dataclasses import replace
 
-from structlog.testing import capture_logs
-
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.sharding import Shard
 from bridge.journals.memory.database import MemoryDatabase
@@ -12,6 +10,7 @@ from bridge.journals.watermark.health import UnorderedHealth
 from bridge.journals.watermark.journal import WatermarkJournal
 from tests.journals.heads import KeptHeads
 from tests.journals.unordered import AT_ONCE
+from tests.logs.capture import capture_logs
 
 
 class _Relay:

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
-from structlog.testing import capture_logs
 
 from bridge.core.model.published_head import PublishedHead
 from bridge.envelope.published_heads import HeadRecords, encode_head
@@ -23,6 +22,7 @@ from bridge.kafka.state.heads import CachedOffset, HeadsCache, KafkaHeads
 from tests.contracts.heads import HeadsContract, HeadsSubject
 from tests.hostile.consumer import TopicReader
 from tests.integration.administration import Administrator
+from tests.logs.capture import capture_logs
 from tests.services import KafkaBroker, KafkaFactory
 from tests.waiting import wait_until
 

@@ -2,13 +2,12 @@
 
 from typing import cast
 
-from structlog.testing import capture_logs
-
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import Page
 from bridge.journals.ports.journal import JournalReader
 from bridge.ops.audit.journal_rows import all_pages
 from tests.envelope.rows import row
+from tests.logs.capture import capture_logs
 
 
 class _Stalling:

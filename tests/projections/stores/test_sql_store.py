@@ -10,7 +10,6 @@ import pytest
 from sqlalchemy import NullPool, create_engine, event, make_url
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session
-from structlog.testing import capture_logs
 
 from bridge.core.projection.offsets import EntityKey, IncomingEvent
 from bridge.errors import ConfigError, OperatorError, SetupError
@@ -19,6 +18,7 @@ from bridge.projections.stores.base import HandlerMisuseError
 from bridge.projections.stores.control import require_control
 from tests.contracts.offset_store import ANNA, KEY
 from tests.contracts.store_control import START, TAGS, letter
+from tests.logs.capture import capture_logs
 from tests.projections.stores.databases import (
     DATABASES,
     POSTGRES,

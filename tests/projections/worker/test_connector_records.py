@@ -1,8 +1,8 @@
 """Projections on topics that were taken over from Debezium."""
 
 from confluent_kafka import Producer
-from structlog.testing import capture_logs
 
+from tests.logs.capture import capture_logs
 from tests.projections.shop import catch_up, numbers
 
 

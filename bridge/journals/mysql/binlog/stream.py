@@ -4,7 +4,6 @@ mysql-replication only requests the dump. Its events are read and decoded here, 
 holds each one in memory, fails on unknown column types, and reconnects from its first position.
 """
 
-import logging
 import secrets
 from collections.abc import Mapping
 from typing import Any
@@ -30,9 +29,6 @@ RESPONSE_TIMEOUT_S = 300
 """The server is silent while it searches a large file for the start position."""
 
 HEARTBEAT_S = 10
-
-# The library warns of reconnecting, which `_connect` prevents.
-logging.getLogger("pymysqlreplication").setLevel(logging.ERROR)
 
 _GONE = 1236
 _ACCESS_DENIED = frozenset({1045, 1227})

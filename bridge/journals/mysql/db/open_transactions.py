@@ -9,17 +9,16 @@ import time
 from collections.abc import Callable
 from random import Random
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import new_token
+from bridge.logs import get_logger
 
 __all__ = ["TransactionList", "can_list_transactions"]
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 _PAUSE = Backoff(first_ms=150.0, max_ms=5_000.0)
 """Pause between two queries: each query keeps the cache stale for all other relays."""

@@ -7,14 +7,13 @@ rows' keys under those numbers in `bridge_keys`. They get no copies: they are th
 from collections.abc import Mapping
 from itertools import count
 
-import structlog
-
 from bridge.journals.mysql.db.column_sql import literal
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.shared.numbering import digested_columns, require_listed_columns
+from bridge.logs import get_logger
 
 __all__ = [
     "UNLISTED",
@@ -35,7 +34,7 @@ _RESERVED = "reserved"
 _LISTED_BY = "listed_by"
 _BLOCK_ROWS = 2_000
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 
 def reserved(state: Mapping[str, str]) -> int:

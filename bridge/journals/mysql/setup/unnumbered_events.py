@@ -5,8 +5,6 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-import structlog
-
 from bridge.errors import SetupError, shortened
 from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
@@ -18,6 +16,7 @@ from bridge.journals.mysql.setup.older_rows import UNLISTED, reserving
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
+from bridge.logs import get_logger
 
 __all__ = [
     "KEYED",
@@ -29,7 +28,7 @@ __all__ = [
     "warn_of_lost_rows",
 ]
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 KEYED = "keyed"
 """Key in `bridge_state` of the identity by which `bridge_keys` lists every row of the journal."""

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from functools import partial
 
-import structlog
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
@@ -13,10 +12,11 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import RawRow
+from bridge.logs import get_logger
 
 __all__ = ["fetch_all", "read_rows", "take_rows"]
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 _SIZE = 3
 

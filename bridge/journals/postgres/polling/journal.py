@@ -8,7 +8,6 @@ causality holds: a row written after A's commit was inserted later, or became vi
 from dataclasses import replace
 from typing import NamedTuple
 
-import structlog
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
@@ -36,10 +35,11 @@ from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.numbering import warn_of_older_rows
 from bridge.journals.shared.witness import REANCHOR
+from bridge.logs import get_logger
 
 __all__ = ["PostgresJournal"]
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 
 class _Readers(NamedTuple):

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 import psycopg
-import structlog
 from psycopg import errors, sql
 
 from bridge.errors import SetupError, shortened
@@ -36,13 +35,14 @@ from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events
 from bridge.layouts import FixedTags, reference
+from bridge.logs import get_logger
 
 __all__ = ["install", "plan_for", "uninstall"]
 
 
 _HOLDS_ROWS = "BRG01"
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-import structlog
 from psycopg import Connection, sql
 
 from bridge.core.model.limits import EventLimits, stand_in_id
@@ -27,6 +26,7 @@ from bridge.journals.postgres.wal.pgoutput import (
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.layouts import reference
 from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
+from bridge.logs import get_logger
 
 __all__ = ["Decoder", "Types", "WalRow"]
 
@@ -36,7 +36,7 @@ Types = tuple[str, ...] | str
 _KEY_BYTES = 1_024
 """Longer values, except ids, are skipped if only keys and times are needed."""
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 _HEX_PREFIX = 2
 _NOTHING: Mapping[str, int] = {}

@@ -9,7 +9,6 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-import structlog
 from psycopg import Connection
 
 from bridge.journals.ports.findings import Finding, error, warning
@@ -19,6 +18,7 @@ from bridge.journals.postgres.db.table_set import Member, members_of, tables_lik
 from bridge.journals.postgres.setup.required_columns import wrong_columns
 from bridge.journals.postgres.wal.publication_watch import write_state
 from bridge.journals.postgres.wal.slot import WalNames, read_state
+from bridge.logs import get_logger
 
 __all__ = ["MemberWatch", "accept_members", "check_members", "check_renamed", "warn_of_renamed"]
 
@@ -27,7 +27,7 @@ CHECK_PERIOD_S = 5.0
 _KEY = "tables"
 """In `bridge_state`: the oids of the journal's look-alikes, and the names of renamed ones."""
 
-_log = structlog.get_logger("bridge.journals")
+_log = get_logger("bridge.journals")
 
 
 class MemberWatch:

@@ -11,13 +11,13 @@ from contextlib import closing, suppress
 from typing import Any, Final
 from uuid import uuid4
 
-import structlog
 from sqlalchemy import Connection, Dialect, Executable, Table, event, text
 from sqlalchemy.dialects.mysql import insert
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.errors import SetupError, shortened
+from bridge.logs import get_logger
 from bridge.projections.stores.base import BusyError, HandlerMisuseError
 from bridge.projections.stores.dialects.base import StoreDialect, chunks
 from bridge.projections.stores.errors import code_of, is_busy
@@ -26,7 +26,7 @@ from bridge.projections.stores.transaction_guard import ENDED, TransactionGuard
 
 __all__ = ["MysqlStoreDialect"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 _SCHEMA_WAIT_S: Final = 30
 _REFUSED_IN_XA: Final = "mysql 1399"

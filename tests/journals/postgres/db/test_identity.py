@@ -1,11 +1,11 @@
 """Rows that are moved or inserted again stay one event, with or without sequence numbers."""
 
 import pytest
-from structlog.testing import capture_logs
 
 from bridge.errors import SetupError
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.postgres.application import DEBEZIUM, MARTEN, MakeApplication, payloads
+from tests.logs.capture import capture_logs
 
 ADD = "INSERT INTO outbox (aggregateid, payload) VALUES (%s, %s)"
 APPEND = "INSERT INTO mt_events (stream_id, version, bdata) VALUES ('s', %s, %s)"

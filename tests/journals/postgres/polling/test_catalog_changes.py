@@ -7,12 +7,12 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from structlog.testing import capture_logs
 
 from bridge.errors import OperatorError, SetupError
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.foreign_layouts import LAYOUTS
 from tests.journals.postgres.application import EVENTS, Application, MakeApplication, payloads
+from tests.logs.capture import capture_logs
 
 PARTITIONED = """
 CREATE TABLE events (persistence_id text, sequence_nr bigint, payload text, tags text,
