@@ -4,8 +4,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer
@@ -13,6 +11,7 @@ from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError, shortened
+from bridge.logs import get_logger
 from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.delivery import (
     BatchInterruptedError,
@@ -42,7 +41,7 @@ from bridge.projections.worker.ports import PartitionId, WorkerObserver
 
 __all__ = ["Applier"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 

@@ -8,14 +8,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-import structlog
-
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import RetryPolicy
 from bridge.envelope.inbound import InboundRecord, MalformedRecordError
 from bridge.envelope.placed_headers import own_headers
 from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
+from bridge.logs import get_logger
 from bridge.projections.handlers.calling import HandlerCaller
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import HandlerTimeoutError
@@ -26,7 +25,7 @@ from bridge.projections.worker.batches import BatchItem, log_fields
 
 __all__ = ["Failure", "FailurePolicy", "Retries", "now_ms", "now_s"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 _TURNS_S: Final = 30.0
 """For this long after a conflict, each batch keeps those of other workers out.

@@ -8,17 +8,16 @@ the database, this also tells a database from its copy.
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
-import structlog
-
 from bridge.core.projection.offsets import StoredOffset
 from bridge.errors import OperatorError
+from bridge.logs import get_logger
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.failures import now_s
 from bridge.projections.worker.ports import Consumer, PartitionId
 
 __all__ = ["ForeignStoreWatch"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 PATIENCE_S = 20.0
 """After a reset or a restore the group is ahead, until the partition's owner has claimed it."""

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-import structlog
 from sqlalchemy import Dialect, Executable, Table, text
 from sqlalchemy.dialects.mysql import insert
 from sqlalchemy.exc import DBAPIError
@@ -13,6 +12,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.errors import SetupError, shortened
+from bridge.logs import get_logger
 from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.dialects.base import StoreDialect, chunks
 from bridge.projections.stores.dialects.mysql_guard import MysqlGuard
@@ -21,7 +21,7 @@ from bridge.projections.stores.tables import MYSQL_KEY_BYTES, ProjectionTables
 
 __all__ = ["MysqlStoreDialect"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 _SCHEMA_WAIT_S: Final = 30
 _XID_OF_A_BATCH: Final = re.compile(rb"bridge-[0-9a-f]{32}")
