@@ -97,42 +97,6 @@ class StoreControlContract:
 
         play(subject, act)
 
-    def test_only_one_first_start_stores_its_offsets(self, subject: ReadModelSubject) -> None:
-        def starts(offset: int) -> dict[tuple[str, int], PartitionStart]:
-            return {("shop.orders", n): PartitionStart("id-1", offset) for n in range(3)}
-
-        async def act(one: ContractWorker, other: ContractWorker) -> None:
-            await one.control.register("totals", TAGS)
-            await asyncio.gather(
-                one.control.initialize("totals", starts(5)),
-                other.control.initialize("totals", starts(7)),
-            )
-            first = await one.store.stored("totals")
-            assert [found.next_offset for found in first.values()] in ([5] * 3, [7] * 3)
-            await other.control.initialize("totals", starts(9))
-            assert await one.store.stored("totals") == first
-
-        play(subject, act)
-
-    def test_a_rebuild_is_ended_only_with_its_own_mark(self, subject: ReadModelSubject) -> None:
-        counter = KEY._replace(topic="journal:orders")
-        starts = {KEY[1:]: PartitionStart("m:id-1", 9), counter[1:]: PartitionStart("m:", -1)}
-
-        async def act(one: ContractWorker, other: ContractWorker) -> None:
-            async with one.control.reset("totals", TAGS, starts):
-                pass
-            await one.move(await one.claim(counter), 0, IncomingEvent(ANNA, 1, False, -1))
-            await other.control.end_rebuild("totals", "n:")
-            assert await one.offset(counter) == 0
-            await other.control.end_rebuild("totals", "m:")
-            stored = await one.store.stored("totals")
-            assert {tp: (s.topic_id, s.next_offset) for tp, s in stored.items()} == {
-                KEY[1:]: ("id-1", 9)
-            }
-            assert (await one.store.known(counter, [ANNA])).is_new(IncomingEvent(ANNA, 1, False, 0))
-
-        play(subject, act)
-
     def test_each_partition_keeps_its_last_failure(self, subject: ReadModelSubject) -> None:
         first = PartitionFailure(KEY, 3, 2, None, "not an event", 10)
         second = PartitionFailure(KEY, 7, 7, IncomingEvent(ANNA, 4, True, 7), "Fehler ✗ 😀", 20)

@@ -7,8 +7,6 @@ from functools import partial
 from itertools import groupby, islice
 from typing import TypeVar
 
-import structlog
-
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import (
@@ -22,6 +20,7 @@ from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
+from bridge.logs import get_logger
 from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.projection.journal_cut import JournalCut
@@ -37,7 +36,7 @@ from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["Rebuild", "read_journals"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 T = TypeVar("T")
 

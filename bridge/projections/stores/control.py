@@ -122,6 +122,17 @@ class StoreControl(Protocol):
         retries in flight, and excludes claims until it ends.
         """
 
+    async def initialize(
+        self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
+    ) -> None:
+        """Store all these offsets at once, unless the projection has any."""
+
+    async def end_rebuild(self, projection: str, mark: str) -> None:
+        """Remove a prefix from the topic ids that have it, all at once and with a higher epoch.
+
+        An offset whose topic id is only the mark is deleted, with its dedupe state and failure.
+        """
+
     async def report(self, failure: PartitionFailure) -> None:
         """Replace a partition's last failure."""
 

@@ -175,6 +175,19 @@ class MemoryStore:
             stored = StoredOffset(epochs.get(tp, 0) + 1, offset, topic_id, None)
             self._offsets[PartitionKey(projection, *tp)] = stored
 
+    def unmark(self, projection: str, mark: str) -> Sequence[PartitionKey]:
+        """Change offsets and heads as `StoreControl.end_rebuild` says; return the deleted keys."""
+        deleted = []
+        for key, one in list(self._offsets.items()):
+            if key.projection == projection and one.topic_id == mark:
+                deleted.append(key)
+                del self._offsets[key]
+                self._heads = {at: head for at, head in self._heads.items() if at[:2] != key[:2]}
+            elif key.projection == projection and one.topic_id.startswith(mark):
+                topic_id = one.topic_id.removeprefix(mark)
+                self._offsets[key] = replace(one, epoch=one.epoch + 1, topic_id=topic_id)
+        return deleted
+
     def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]:
         """Return an entity's last sequence number, by topic and source."""
         return {

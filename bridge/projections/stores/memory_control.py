@@ -40,6 +40,8 @@ class _Store(Protocol):
         self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
     ) -> None: ...
 
+    def unmark(self, projection: str, mark: str) -> Sequence[PartitionKey]: ...
+
     def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]: ...
 
 
@@ -75,6 +77,16 @@ class MemoryControl:
         self._topics[projection] = topics
         self._failures = {key: one for key, one in self._failures.items() if key[0] != projection}
         self._letters = {key: one for key, one in self._letters.items() if key[0] != projection}
+
+    async def initialize(
+        self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
+    ) -> None:
+        if not await self._store.stored(projection):
+            self._store.restart(projection, starts)
+
+    async def end_rebuild(self, projection: str, mark: str) -> None:
+        for key in self._store.unmark(projection, mark):
+            self._failures.pop(key, None)
 
     async def report(self, failure: PartitionFailure) -> None:
         self._failures[failure.key] = failure

@@ -95,6 +95,31 @@ class SqlControl:
             "resetting the projection", rows, prepare=prepare, lock_wait_s=RESET_WAIT_S
         )
 
+    async def initialize(
+        self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
+    ) -> None:
+        async with self._database.locking("storing the offsets", _LOCK_WAIT_S) as connection:
+            await lock_projection(self._database, connection, projection)
+            if not await self._topics_with_offsets(connection, projection):
+                await self._restart_offsets(connection, projection, starts)
+
+    async def end_rebuild(self, projection: str, mark: str) -> None:
+        tables, offsets = self._tables, self._tables.offsets
+        is_marked = (offsets.c.projection == projection, offsets.c.topic_id.startswith(mark))
+        async with self._database.locking("ending the rebuild", _LOCK_WAIT_S) as connection:
+            await lock_projection(self._database, connection, projection)
+            counters = select(offsets.c.topic).where(*is_marked, offsets.c.topic_id == mark)
+            for topic in (await connection.scalars(counters)).all():
+                for table in (offsets, tables.heads, tables.failures):
+                    is_own = matching(table, projection=projection, topic=topic)
+                    await connection.execute(delete(table).where(*is_own))
+            topic_id = func.substr(offsets.c.topic_id, len(mark) + 1)
+            await connection.execute(
+                update(offsets)
+                .where(*is_marked)
+                .values(topic_id=topic_id, epoch=offsets.c.epoch + 1)
+            )
+
     async def report(self, failure: PartitionFailure) -> None:
         event = failure.event
         values = {
