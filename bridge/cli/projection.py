@@ -17,6 +17,7 @@ from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
 
 if TYPE_CHECKING:
+    from bridge.config import Config
     from bridge.projections import Projection
     from bridge.projections.repairs import Repairs
     from bridge.projections.stores.control import PartitionFailure
@@ -73,42 +74,58 @@ def reset(state: CliState, target: str, *, yes: bool, wait: bool, from_journal: 
     in the same transaction. Running workers start again by themselves.
     """
     from bridge.ops.projection.catching_up import CatchUp
-    from bridge.ops.projection.rebuild import Rebuild, read_journals
     from bridge.ops.projection.topics import SubscribedTopics
 
     config = state.config
-    if not yes and from_journal:
-        require_terminal()  # before the long read
 
-    def ask(loaded: "Projection", plan: str) -> None:
-        click.echo(f"projection {loaded.name}: {plan}")
-        if loaded.on_reset is None:
-            click.echo("  it has no on_reset: every event is applied to the rows as they are now")
-        confirm(yes=yes)
-
-    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+    async def from_topics(loaded: "Projection", repairs: "Repairs") -> None:
         topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
-        if from_journal:
-            with StepProgress() as line, read_journals(loaded, config, topics, line.step) as spools:
-                line.clear()
-                events = sum(spool.count for spool in spools.values())
-                ask(loaded, f"{events} events are applied from the journal")
-                await Rebuild(loaded, config, repairs, topics).run(spools, line.step)
-            letters = sum(one.events for one in await repairs.control.waiting(loaded.name))
-            click.echo(f"rebuilt, with {letters} dead letters: its workers go on from the topics")
-            topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
-        else:
-            starts = await asyncio.to_thread(topics.starts)
-            where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
-            ask(loaded, f"{len(starts)} partitions start again{where}")
-            await repairs.reset(topics.by_tag, starts)
-            click.echo("reset: its workers rebuild the read model")
-        if wait:
-            catch_up = CatchUp(loaded, config, topics, partial(click.echo, err=True))
-            await show_catching_up(catch_up.lag)
-            click.echo("caught up")
+        starts = await asyncio.to_thread(topics.starts)
+        where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
+        _confirm_reset(loaded, f"{len(starts)} partitions start again{where}", yes=yes)
+        await repairs.reset(topics.by_tag, starts)
+        click.echo("reset: its workers rebuild the read model")
 
-    repair(target, run)
+    async def catch_up(loaded: "Projection") -> None:
+        topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
+        await show_catching_up(CatchUp(loaded, config, topics, partial(click.echo, err=True)).lag)
+        click.echo("caught up")
+
+    if from_journal:
+        _rebuild(target, config, yes=yes)
+    else:
+        repair(target, from_topics)
+    if wait:
+        _with_store(target, catch_up)
+
+
+def _rebuild(target: str, config: "Config", *, yes: bool) -> None:
+    from bridge.ops.projection.rebuild import Rebuild, read_journals
+    from bridge.ops.projection.topics import SubscribedTopics
+
+    if not yes:
+        require_terminal()
+    # The store is checked before the long read, which runs outside an event loop for Ctrl-C.
+    checked = repair(target, lambda loaded, _: asyncio.sleep(0, loaded))
+    cut = SubscribedTopics(checked, config)
+    with StepProgress() as line, read_journals(checked, config, cut, line.step) as spools:
+
+        async def apply(loaded: "Projection", repairs: "Repairs") -> int:
+            await Rebuild(loaded, config, repairs, cut).run(spools, line.step)
+            return sum(entity.events for entity in await repairs.control.waiting(loaded.name))
+
+        line.clear()
+        events = sum(spool.count for spool in spools.values())
+        _confirm_reset(checked, f"{events} events are applied from the journal", yes=yes)
+        letters = repair(target, apply)
+    click.echo(f"rebuilt, with {letters} dead letters: its workers go on from the topics")
+
+
+def _confirm_reset(loaded: "Projection", plan: str, *, yes: bool) -> None:
+    click.echo(f"projection {loaded.name}: {plan}")
+    if loaded.on_reset is None:
+        click.echo("  it has no on_reset: every event is applied to the rows as they are now")
+    confirm(yes=yes)
 
 
 @projection.command()

@@ -280,7 +280,8 @@ class JournalCut:
 
     def _refusal(self, why: str, hint: str) -> OperatorError:
         return OperatorError(
-            f"projection {self._projection.name} cannot be rebuilt from journal {self._name}: {why}",
+            f"projection {self._projection.name} cannot be rebuilt from journal {self._name}: "
+            f"{why}",
             f"nothing was changed; {hint}",
             code="command-refused",
         )

@@ -32,12 +32,13 @@ _UNREAD = "FROM keys LEFT JOIN events USING (pid, seq) WHERE due AND events.rowi
 
 # A worker drops a record that repeats an event from before the entity's last applied one.
 _LEAVE_TO_TOPICS = """
+WITH kept AS (
+    SELECT pid, topic, max(seq) AS head FROM events LEFT JOIN later USING (pid, seq, topic)
+    WHERE pid IN (SELECT pid FROM later) AND late IS NULL GROUP BY pid, topic)
 DELETE FROM events WHERE rowid IN (
-    SELECT events.rowid FROM later CROSS JOIN events USING (pid, seq, topic)
-    WHERE later.late OR NOT EXISTS (
-        SELECT 1 FROM events AS next LEFT JOIN later AS its USING (pid, seq, topic)
-        WHERE (next.pid, next.topic) = (later.pid, later.topic) AND next.seq > later.seq
-            AND its.seq IS NULL))
+    SELECT events.rowid
+    FROM later CROSS JOIN events USING (pid, seq, topic) LEFT JOIN kept USING (pid, topic)
+    WHERE late OR head IS NULL OR seq > head)
 """
 
 # An event moves back until it follows its entity's lower sequence numbers. NULL sorts first.

@@ -28,7 +28,7 @@ async def projection_status(projection: ProjectionSpec, config: Config) -> dict[
     waiting = await control.waiting(name) if control else ()
     topics = await asyncio.to_thread(SubscribedTopics, projection, config)
     owners = await asyncio.to_thread(_owners, config, name)
-    partitions = [
+    partitions: list[dict[str, Any]] = [
         {
             "topic": tp[0],
             "partition": tp[1],

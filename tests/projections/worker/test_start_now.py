@@ -44,7 +44,7 @@ def test_it_starts_before_an_open_transaction_and_so_does_a_reset(
 
     async def start() -> None:
         async with asyncio.timeout(60), projection.running(shop.config) as running:
-            while not running.health.ready:  # noqa: ASYNC110 - it has no event to wait for
+            while not running.health.ready:
                 await asyncio.sleep(0.02)
 
     asyncio.run(start())
