@@ -100,8 +100,11 @@ class JournalCut:
             OperatorError: the journal cannot supply all events.
             BridgeError: the database, the brokers or the schema registry cannot be read.
         """
-        if not any(log.end for log in self._logs.values()) and not self._cursors():
-            return  # nothing was published yet
+        used = {topic.name for cursor in self._cursors() for topic in cursor.topics}
+        if used.isdisjoint(self._topic_of.values()) and not any(
+            log.end for log in self._logs.values()
+        ):
+            return  # it has never published an event with these tags
         if self._journal.effective_layout.sequence_nr is None:
             raise self._refusal(
                 "it is an outbox table, whose rows have no sequence numbers and may be deleted",

@@ -17,7 +17,6 @@ from bridge.core.projection.offsets import (
 )
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError, OperatorError, UnavailableError
-from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.logs import get_logger
@@ -60,9 +59,9 @@ def read_journals(
             "remove that argument, or reset it without --from-journal",
         )
     cut.require_any()
+    cut.await_stable()
     with ExitStack() as stack:
         spools = {name: stack.enter_context(EventSpool()) for name in config.journals}
-        brokers_of(config).topics.await_visible(cut.ids)
         for name, spool in spools.items():
             JournalCut(projection, config, name, cut, progress).read_into(spool)
         yield spools

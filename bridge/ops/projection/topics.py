@@ -3,15 +3,21 @@
 from collections.abc import Mapping
 
 from bridge.config import Config
-from bridge.errors import OperatorError
+from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.brokers import brokers_of
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.assemble import subscription_of
 from bridge.projections.worker.ports import PartitionId
+from bridge.retry import attempts
 
 __all__ = ["SubscribedTopics"]
+
+_OPEN_TRANSACTION_S = 60.0
+"""The broker aborts the transaction of a killed relay after 15 to 25 s."""
+
+_PAUSE_S = 0.05
 
 
 class SubscribedTopics:
@@ -47,6 +53,18 @@ class SubscribedTopics:
                 "check its tags, and the configuration's app and brokers",
                 code="command-refused",
             )
+
+    def await_stable(self) -> None:
+        """Block until the transactions that are open below the high watermarks have ended."""
+        for _ in attempts(_OPEN_TRANSACTION_S, _PAUSE_S):
+            ends = self._reader.stable_ends(self.logs)
+            if not (hidden := [tp for tp, log in self.logs.items() if ends[tp] < log.end]):
+                return
+        raise UnavailableError(
+            "Kafka: a transaction stays open in {}[{}]".format(*hidden[0]),
+            "nothing was changed; wait for its time-out or abort it, and run this again",
+            code="kafka-open-transaction",
+        )
 
     def starts(self) -> Mapping[PartitionId, PartitionStart]:
         """Return where a rebuild from the topics begins; blocks.

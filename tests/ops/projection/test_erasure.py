@@ -26,7 +26,7 @@ _TOOLS = {
 }
 _PROMPT_DELETION = {"log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0"}
 _NAME = b'{"name": "Erika"}'
-_LATER_MS = 1_800_000_000_000
+_LATER_MS = 1_700_007_200_000  # two hours after the other events
 
 
 def _with_name(site: Site) -> set[str]:

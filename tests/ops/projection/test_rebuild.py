@@ -10,14 +10,16 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
+from bridge import writer
 from bridge.errors import OperatorError
 from bridge.ops.projection import catching_up, journal_cut
-from bridge.projections import Event
+from bridge.projections import Event, SqlStore
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.purging import purge_all
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject
 from tests.ops.projection.site import TARGET, Site, keys
-from tests.projections.shop import soon
+from tests.projections.shop import ReadModel, soon
+from tests.projections.stores.databases import sync_engine
 from tests.services.registry_mock import MockRegistry, mock_registry
 from tests.waiting import wait_until
 
@@ -57,6 +59,7 @@ def _without_offsets(events: list[Event]) -> list[Event]:
     return sorted((replace(one, offset=0) for one in events), key=lambda one: keys([one]))
 
 
+@pytest.mark.slow
 def test_each_event_is_applied_once_wherever_it_is_at_the_cut(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -172,6 +175,28 @@ def test_a_journal_that_lacks_events_is_refused_before_anything_is_emptied(site:
     site.change(start="earliest-available")
     site.rebuild()
     assert keys(site.applied) == [("a", 1), ("a", 2), ("b", 2)]
+
+
+@pytest.mark.slow
+def test_several_journals_and_a_store_in_sql(site: Site, tmp_path: Path) -> None:
+    other, yaml = tmp_path / "other.db", YAML(typ="safe")
+    sqlite3.connect(other).close()
+    config = yaml.load(site.shop.config)
+    config["journals"]["bills"] = {"url": f"sqlite:///{other}", "layout": "bridge"}
+    config["topics"]["name"] = "{app}.{journal}.{tag}"
+    yaml.dump(config, site.shop.config)
+    site.run("init")
+    site.write(("a", 1), ("a", 2))
+    with sync_engine(f"sqlite:///{other}").begin() as tx:
+        bill = writer.Event(type="Billed", payload={}, tags=["red"])
+        writer.append(tx, "a", [bill], expected_sequence_nr=0)
+    site.shop.relay()
+    model = ReadModel(site.shop.url)
+    site.change(handler=model.apply, store=SqlStore(model.url), on_reset=None)
+    site.rebuild()
+    site.catch_up()
+    assert sorted(model.applied()) == [("a", 1), ("a", 1), ("a", 2)]
+    assert model.offsets("journal:orders") == model.offsets("journal:bills") == {}
 
 
 @pytest.mark.slow
