@@ -158,6 +158,26 @@ class StoreControlContract:
 
         play(subject, act)
 
+    def test_dead_letters_of_several_topics_are_taken_by_number(
+        self, subject: ReadModelSubject
+    ) -> None:
+        async def act(one: ContractWorker, other: ContractWorker) -> None:
+            orders = await park(one, await one.claim(), letter(3, "ValueError"), letter(5))
+            overtaken = await first_letter(other)
+            await park(one, await one.claim(BILLS), letter(1, key=BILLS), letter(4, key=BILLS))
+            [(first, events)] = await other.control.waiting("totals")
+            assert (first.event.sequence_nr, events) == (1, 4)
+            with pytest.raises(ClaimLostError):
+                await _take(other, overtaken)
+            await _take(other, first)
+            await park(one, orders, letter(2, late=True, offset=9))
+            for number in (2, 3, 4, 5):
+                first = await first_letter(other)
+                assert first.event.sequence_nr == number
+                await _take(other, first)
+
+        play(subject, act)
+
     def test_a_failed_retry_keeps_its_dead_letter(self, subject: ReadModelSubject) -> None:
         async def act(one: ContractWorker, _: ContractWorker) -> None:
             claim = await park(one, await one.claim(), letter(1, "ValueError"))

@@ -69,6 +69,7 @@ class Shop:
     """Topics of the journal `orders` in an app of its own."""
 
     def __init__(self, bootstrap_servers: str, app: str, folder: Path, partitions: int = 1) -> None:
+        self.bootstrap_servers = bootstrap_servers
         self.config = Config.model_validate(
             {
                 "app": app,

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from contextlib import closing
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -14,10 +15,13 @@ import pytest
 from bridge.core.projection.offsets import PartitionKey
 from bridge.errors import OperatorError
 from bridge.projections import Projection, SqlStore
+from bridge.projections.repairs import Repairs
+from bridge.projections.stores.control import entity_of
 from bridge.projections.worker.loop import require_same_tags
 from tests.projections.handlers.test_handlers import TOPIC, Model, apply, new_applier, new_record
 from tests.projections.shop import Shop, catch_up, numbers
 from tests.projections.stores.databases import url_of
+from tests.waiting import wait_until
 
 _RELEASED_WORKER = """
 import asyncio, sys
@@ -37,6 +41,12 @@ async def main(url, app, servers):
 
 asyncio.run(main(*sys.argv[1:]))
 """
+
+
+def _start(code, model, shop, script=_RELEASED_WORKER):
+    arguments = [model.url, shop.config.app, shop.bootstrap_servers]
+    command = [sys.executable, "-c", script, *arguments]
+    return subprocess.Popen(command, cwd=code, env={"PATH": os.environ["PATH"]})
 
 
 def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
@@ -66,14 +76,17 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["sqlite", "psycopg"])
+@pytest.mark.parametrize(
+    ("kind", "released"),
+    [*product(["sqlite", "psycopg"], ["0.1.0", "0.2.0"]), ("mariadb", "0.2.0")],
+    indirect=["released"],
+)
 def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, tmp_path, request):
     model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
     projection = Projection("totals", ["orders"], apply, SqlStore(model.url))
 
     def run_released():
-        command = [sys.executable, "-c", _RELEASED_WORKER, model.url, app, kafka.bootstrap_servers]
-        subprocess.run(command, check=True, cwd=released, env={"PATH": os.environ["PATH"]})
+        assert _start(released, model, shop).wait() == 0
 
     shop.publish(numbers("anna", 1, 10))
     run_released()
@@ -86,3 +99,63 @@ def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, t
     shop.publish(numbers("anna", 18, 30))
     run_released()
     assert model.applied() == list(range(1, 31))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("released", ["0.2.0"], indirect=True)  # 0.1.0 had no dead letters
+@pytest.mark.parametrize("kind", ["sqlite", "psycopg", "mariadb"])
+def test_released_dead_letters_hold_their_entity_and_are_retried(
+    kind, released, kafka, app, tmp_path, request
+):
+    model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
+    script = _RELEASED_WORKER.replace(
+        "    await tx.", "    1 / (event.sequence_nr - 4)\n    await tx."
+    )
+    script = script.replace("SqlStore(url)", 'SqlStore(url), attempts=1, on_error="dead_letter"')
+    shop.publish(numbers("anna", 1, 6))
+    assert _start(released, model, shop, script).wait() == 0
+    shop.publish(numbers("anna", 5, 9))
+    projection = Projection("totals", ["orders"], apply, SqlStore(model.url))
+    catch_up(projection, shop.config)
+    assert model.applied() == [1, 2, 3]
+
+    async def retry():
+        async with projection.store:
+            repairs = Repairs(projection, "ada")
+            [(first, _)] = await repairs.control.waiting("totals")
+            assert first.error.startswith("ZeroDivisionError")
+            assert await repairs.retry(entity_of(first.event)) == (6, None)
+
+    asyncio.run(retry())
+    assert model.run("SELECT n FROM applied") == list(range(1, 10))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mysql_product", ["mariadb"])
+@pytest.mark.parametrize("released", ["0.2.0"], indirect=True)
+@pytest.mark.parametrize("commit", ["XA COMMIT", "COMMIT"], ids=["released code", "this code"])
+def test_it_resumes_after_mariadb_has_crashed_in_a_commit(
+    commit, released, private_mysql, kafka, app, tmp_path
+):
+    server = private_mysql({"log-bin": "binlog", "server-id": "1"})
+    model, shop = Model(server.create_database()), Shop(kafka.bootstrap_servers, app, tmp_path)
+    hold = "SET GLOBAL binlog_commit_wait_count = 100, GLOBAL binlog_commit_wait_usec = 60000000"
+    script = _RELEASED_WORKER.replace(
+        "    await tx.", f"    await tx.execute(text({hold!r}))\n    await tx."
+    )
+    shop.publish(numbers("anna", 1, 3))
+    worker = _start(released if commit == "XA COMMIT" else Path.cwd(), model, shop, script)
+    try:
+        held = "SELECT 1 FROM information_schema.processlist WHERE info LIKE %s AND time > 2"
+        wait_until(lambda: server.run(held, f"{commit}%"), 120, "the commit is held open")
+        server.kill()
+    finally:
+        worker.kill()
+        worker.wait()
+    server.start()
+    assert len(server.run("XA RECOVER")) == (commit == "XA COMMIT")
+    catch_up(Projection("totals", ["orders"], apply, SqlStore(model.url)), shop.config)
+    assert model.applied() == [1, 2, 3]
+    assert not server.run("XA RECOVER")
+    [log, *_] = server.run("SHOW MASTER STATUS")[0]
+    assert "XA" not in str(server.run(f"SHOW BINLOG EVENTS IN '{log}'"))  # replicas would stop

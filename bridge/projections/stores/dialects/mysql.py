@@ -54,6 +54,7 @@ class MysqlStoreDialect(StoreDialect):
         if not (xids := list(filter(_XID_OF_A_BATCH.fullmatch, xids))):
             return
         try:
+            await run("SET autocommit = 1")  # XA ROLLBACK is refused otherwise
             with suppress(DBAPIError):  # replicas have never seen it prepared; needs a privilege
                 await run("SET sql_log_bin = 0")
             for xid in xids:
@@ -64,7 +65,7 @@ class MysqlStoreDialect(StoreDialect):
                     if code_of(e) != _UNKNOWN_XID:  # another worker's session has it, or had
                         raise
         finally:
-            await connection.invalidate()  # with its setting
+            await connection.invalidate()  # with its settings
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         lock = f"SELECT GET_LOCK('bridge_projection_tables', {_SCHEMA_WAIT_S})"
