@@ -47,6 +47,7 @@ class ProjectionMonitor(WorkerObserver):
 
     def __init__(self, projection: Projection, config: Config) -> None:
         self._projection = projection
+        self._worker: Worker | None = None
         self._config = config
         self._log = HealthLog()
         self._health = Health("starting")
@@ -102,6 +103,7 @@ class ProjectionMonitor(WorkerObserver):
     @asynccontextmanager
     async def checking(self, worker: Worker) -> AsyncIterator[None]:
         """Follow the worker, in its event loop, while the block runs."""
+        self._worker = worker
         works = (self._follow, self._measure, self._count_dead_letters)
         tasks = [asyncio.create_task(work(worker)) for work in works]
         try:
@@ -117,6 +119,9 @@ class ProjectionMonitor(WorkerObserver):
         return None if silent_s <= STUCK_S else f"the event loop is blocked for {silent_s:.0f} s"
 
     def health(self) -> Health:
+        blocked_s = time.monotonic() - self._turned_s - _TICK_S
+        if self._worker and (error := self._worker.blocking_call(blocked_s)):
+            return Health.failing(error)
         return self._health
 
     def status(self) -> dict[str, Any]:
@@ -126,7 +131,7 @@ class ProjectionMonitor(WorkerObserver):
             "version": __version__,
             "app": self._config.app,
             "projection": self._projection.name,
-            **self._health.as_json(),
+            **self.health().as_json(),
             "tags": list(self._projection.tags),
             "delivery": self._projection.delivery,
             "events_applied": self._applied,
@@ -178,7 +183,7 @@ class ProjectionMonitor(WorkerObserver):
 
     def _gauges(self) -> Iterator[Metric]:
         labels, at_ms = {"projection": self._projection.name}, self._committed_at_ms
-        yield from health_gauges("bridge_projection", labels, _STATES, self._health)
+        yield from health_gauges("bridge_projection", labels, _STATES, self.health())
         yield gauge(
             "bridge_projection_lag_records",
             "Offsets between the stored one and the high watermark, transaction markers included.",

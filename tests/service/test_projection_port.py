@@ -9,6 +9,7 @@ import pytest
 
 from tests.integration.stage import rows
 from tests.service.port import gated_projection, served
+from tests.tiers import slow
 
 
 @pytest.fixture
@@ -54,3 +55,33 @@ def test_lag_counts_and_readiness(make_stage, read_model_url, postgres, tmp_path
     assert {(line["app"], line["journal"], line["projection"]) for line in lines} == {
         (stage.app, "orders", "seen")
     }
+
+
+_HANGING = """
+import asyncio, time
+from bridge.projections import MemoryStore, Projection
+
+async def waits(event, tx):
+    await asyncio.Event().wait()
+
+def blocks(event, tx):
+    time.sleep(600)
+
+hanging = Projection("hanging", ["{tag}"], {handler}, MemoryStore(), timeout_s=10)
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("handler", [*slow("waits"), "blocks"])
+def test_a_hung_handler_is_not_ready(handler, make_stage, tmp_path, monkeypatch):
+    stage = make_stage()
+    tag = stage.topic().rpartition(".")[2]
+    (tmp_path / "hanging.py").write_text(_HANGING.format(tag=tag, handler=handler))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.delenv("BRIDGE_TEST_FORK", raising=False)  # a fork would not read PYTHONPATH
+    stage.append(rows("a", 1))
+    stage.bridge.run("relay", "--until-caught-up")
+    with served(stage.bridge, "worker", "project", "hanging:hanging") as worker:
+        answer = worker.wait_for_state("unavailable")
+        assert answer.status == 503
+        assert "event 'a'/1 takes longer than 1 s" in str(worker.status())

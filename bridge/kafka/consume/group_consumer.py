@@ -146,11 +146,22 @@ class GroupConsumer:
 
     async def mirrored(self, tp: PartitionId) -> int | None:
         """Return the group's offset; None if it has none, or does not answer soon."""
+        if not self._is_settled:
+            return None
         offset: int | None = None
         with suppress(KafkaError, TimeoutError):
             async with asyncio.timeout(_POSITION_S):
                 offset = await self._consumer.committed(TopicPartition(*tp))
         return offset
+
+    @property
+    def _is_settled(self) -> bool:
+        """Whether no rebalance is under way.
+
+        A commit would wait behind the request to join, and arrive with the former generation. The
+        client answers its refusal by joining again, so the group would never settle.
+        """
+        return self._listener is not None and self._listener.is_assigned
 
     async def _keep_mirroring(self) -> None:
         while True:
@@ -158,7 +169,7 @@ class GroupConsumer:
             await self._commit_mirror()
 
     async def _commit_mirror(self) -> None:
-        assigned = set(self.assigned())
+        assigned = set(self.assigned() if self._is_settled else ())
         offsets = {tp: offset for tp, offset in self._offsets.items() if tp in assigned}
         if not offsets:
             self._mirrored = {}  # another member may commit meanwhile
@@ -215,9 +226,12 @@ class GroupConsumer:
 class _Rebalances(ConsumerRebalanceListener):  # type: ignore[misc]
     def __init__(self, listener: RebalanceListener) -> None:
         self._listener = listener
+        self.is_assigned = False
 
     async def on_partitions_revoked(self, revoked: object) -> None:  # noqa: ARG002 - always all
+        self.is_assigned = False
         await self._listener.revoked()
 
     async def on_partitions_assigned(self, assigned: object) -> None:  # noqa: ARG002
+        self.is_assigned = True
         self._listener.assigned()

@@ -1,9 +1,10 @@
 """Deliver events to a projection's handler, one by one or as a batch."""
 
 import asyncio
+import math
 from collections.abc import Callable, Sequence
 from heapq import heappop, heappush
-from typing import Any, Final
+from typing import Any
 
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers.calling import HandlerCaller, RepeatBatchError
@@ -11,10 +12,13 @@ from bridge.projections.handlers.sessions import is_failed_flush, with_session
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import GuardedStore, HandlerMisuseError
 
-__all__ = ["BatchInterruptedError", "Deliverer", "HandlerFailedError", "HandlerTimeoutError"]
-
-_SLOW: Final = 0.1
-"""The part of `timeout_s` after which a call is reported as slow."""
+__all__ = [
+    "BatchInterruptedError",
+    "Deliverer",
+    "HandlerFailedError",
+    "HandlerTimeoutError",
+    "slow_s",
+]
 
 
 class HandlerTimeoutError(HandlerMisuseError, TimeoutError):
@@ -47,17 +51,22 @@ class Deliverer:
 
     Args:
         on_reset: called instead of the projection's handler, by `call_with_transaction`.
-        on_slow: gets the first event of a call that has used a tenth of its time, and the seconds.
+        on_slow: gets the first event of a call that has run for `slow_s`.
+
+    Attributes:
+        current: the first event of the latest call, while it runs.
     """
 
     def __init__(
         self,
         projection: ProjectionSpec,
         on_reset: Callable[[Any], object] | None = None,
-        on_slow: Callable[[Event, float], None] = lambda *_: None,
+        on_slow: Callable[[Event], None] = lambda _: None,
     ) -> None:
         store = projection.store
         self._timeout_s = None if on_reset else projection.timeout_s
+        self.current: Event | None = None
+        self._slow_s = slow_s(projection)
         self._on_slow = on_slow
         self._concurrency = projection.concurrency
         self._in_batches = projection.batch_handler is not None
@@ -144,12 +153,13 @@ class Deliverer:
             return await call
         loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
         began_s = loop.time()
+        self.current = event = argument[0] if self._in_batches else argument
 
         def is_slow() -> None:
             limit.reschedule(began_s + limit_s)
-            self._on_slow(argument[0] if self._in_batches else argument, limit_s * _SLOW)
+            self._on_slow(event)
 
-        timer = loop.call_at(began_s + limit_s * _SLOW, is_slow)
+        timer = loop.call_at(began_s + self._slow_s, is_slow)
         try:
             async with limit:
                 await call
@@ -162,6 +172,7 @@ class Deliverer:
             )
         finally:
             timer.cancel()
+            self.current = None
 
     async def _call(self, argument: Any, tx: Any, index: int | None) -> None:
         try:
@@ -182,6 +193,11 @@ class Deliverer:
             if _propagates(e):
                 raise
             raise HandlerFailedError(index, e) from e
+
+
+def slow_s(projection: ProjectionSpec) -> float:
+    """Return after how long a call of the handler makes the projection unready."""
+    return (projection.timeout_s or math.inf) / 10
 
 
 def _as_handler(on_reset: Callable[[Any], object]) -> Callable[[None, Any], object]:

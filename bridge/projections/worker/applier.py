@@ -17,6 +17,7 @@ from bridge.projections.handlers.delivery import (
     BatchInterruptedError,
     Deliverer,
     HandlerFailedError,
+    slow_s,
 )
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import (
@@ -110,6 +111,11 @@ class Applier:
         retries, now = self._failures.retries.items(), now_s()
         return {(key.topic, key.partition) for key, one in retries if one.resume_s > now}
 
+    def blocking_call(self, blocked_s: float) -> BridgeError | None:
+        """Blame a call of the handler if the event loop is blocked too long; for any thread."""
+        event = self._deliverer.current
+        return self._too_slow(event) if event and blocked_s > slow_s(self._projection) else None
+
     def forget_errors(self) -> None:
         """Call this when partitions may have gone to other workers."""
         for retries in self._failures.retries.values():
@@ -174,13 +180,18 @@ class Applier:
         half = sum(record.offset in retries.suspects for record in rest) // 2
         return max(1, min(half, self._sizer.events))
 
-    def _note_slow(self, event: Event, seconds: float) -> None:
-        name = f"event {shortened(event.persistence_id)!r}/{event.sequence_nr}"
-        what = f"handler: applying {name} takes longer than {seconds:g} s"
-        hint = "it is cancelled after timeout_s; raise that if this is expected"
-        self._slow = UnavailableError(what, hint, code="handler-unavailable")
+    def _too_slow(self, event: Event) -> UnavailableError:
+        return UnavailableError(
+            f"handler: applying event {shortened(event.persistence_id)!r}/{event.sequence_nr} "
+            f"takes longer than {slow_s(self._projection):g} s",
+            "give its calls time-outs, or raise timeout_s if this is expected",
+            code="handler-unavailable",
+        )
+
+    def _note_slow(self, event: Event) -> None:
+        self._slow = error = self._too_slow(event)
         where = {"topic": event.topic, "partition": event.partition, "offset": event.offset}
-        _log.warning("handler_slow", projection=self._projection.name, error=what, **where)
+        _log.warning("handler_slow", projection=self._projection.name, error=error.what, **where)
 
     # --- one batch ---------------------------------------------------------------------------
 

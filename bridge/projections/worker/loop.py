@@ -77,6 +77,7 @@ class Worker:
             self._barrier.require_duplicate,
             self._releasing.is_set,
         )
+        self.blocking_call = self._applier.blocking_call
         self._foreign_stores = ForeignStoreWatch(projection, consumer)
         self._partitions: frozenset[PartitionId] = frozenset()
         self._claims: dict[PartitionId, PartitionOwnership] = {}

@@ -66,6 +66,7 @@ class MysqlStoreDialect(StoreDialect):
                         raise
         finally:
             await connection.invalidate()  # with its settings
+            await connection.rollback()
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         lock = f"SELECT GET_LOCK('bridge_projection_tables', {_SCHEMA_WAIT_S})"
