@@ -13,7 +13,7 @@ from ruamel.yaml import YAML
 from bridge import writer
 from bridge.errors import OperatorError
 from bridge.ops.projection import catching_up, journal_cut
-from bridge.projections import Event, SqlStore
+from bridge.projections import Event, OutageError, SqlStore
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.purging import purge_all
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject
@@ -197,6 +197,23 @@ def test_several_journals_and_a_store_in_sql(site: Site, tmp_path: Path) -> None
     site.catch_up()
     assert sorted(model.applied()) == [("a", 1), ("a", 1), ("a", 2)]
     assert model.offsets("journal:orders") == model.offsets("journal:bills") == {}
+
+
+@pytest.mark.slow
+def test_outages_use_no_attempts(site: Site) -> None:
+    _published(site)
+    model, outages = ReadModel(site.shop.url), ["service", "connection"]
+
+    async def apply(event: Event, tx: Any) -> None:
+        await model.apply(event, tx)
+        if keys([event]) == [("b", 2)] and outages:
+            if outages.pop() == "service":
+                raise OutageError
+            await tx.exec_driver_sql("SELECT pg_terminate_backend(pg_backend_pid())")
+
+    site.change(handler=apply, store=SqlStore(model.url), on_reset=None)
+    site.rebuild()
+    assert (model.applied(), outages) == (_SIX, [])
 
 
 @pytest.mark.slow
