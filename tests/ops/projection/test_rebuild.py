@@ -185,12 +185,15 @@ def test_several_journals_and_a_store_in_sql(site: Site, tmp_path: Path) -> None
     config["journals"]["bills"] = {"url": f"sqlite:///{other}", "layout": "bridge"}
     config["topics"]["name"] = "{app}.{journal}.{tag}"
     yaml.dump(config, site.shop.config)
-    site.run("init")
+    for journal in config["journals"]:
+        site.run("init", "--journal", journal)
     site.write(("a", 1), ("a", 2))
     with sync_engine(f"sqlite:///{other}").begin() as tx:
         bill = writer.Event(type="Billed", payload={}, tags=["red"])
         writer.append(tx, "a", [bill], expected_sequence_nr=0)
-    site.shop.relay()
+    for journal in config["journals"]:
+        bridge = Bridge(site.shop.config, tmp_path / "relay.log")
+        bridge.run("relay", "--journal", journal, "--until-caught-up")
     model = ReadModel(site.shop.url)
     site.change(handler=model.apply, store=SqlStore(model.url), on_reset=None)
     site.rebuild()
