@@ -84,12 +84,14 @@ nav:
       - formats.md
       - projections.md
       - handlers.md
+      - modelling.md
       - read-models.md
   - Operations:
       - operations/deploy.md
       - operations/secure.md
       - operations/topics.md
       - operations/projections.md
+      - operations/erasure.md
       - operations/monitor.md
       - operations/verify.md
       - operations/runbooks.md

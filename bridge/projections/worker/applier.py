@@ -227,7 +227,9 @@ class Applier:
             fit_in_turn = took_s * size * _BATCHES_PER_FETCH < TURN_S * len(chunk)
             self.fetch_records = size * (_BATCHES_PER_FETCH if fit_in_turn else 1)
         if progress.applied:
-            self._committed(progress.claim, batch.between(0, progress.claim.next_offset), took_s)
+            self._committed(
+                progress.claim, batch.between(chunk[0].offset, progress.claim.next_offset), took_s
+            )
         if (failure := progress.failure) is None:
             return progress
         self._observer.failed()
@@ -286,7 +288,7 @@ class Applier:
         if applied == 0:
             return _Progress(claim, 0, failure)
         to = chunk[applied - 1].offset + 1
-        done = batch.between(0, to)
+        done = batch.between(chunk[0].offset, to)
         try:
             async with self._store.advance(claim, to, done.seen) as tx:
                 await self._add_dead_letters(tx, claim.key, done.waiting)

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from bridge.core.projection.offsets import StoredOffset
 from bridge.errors import OperatorError
 from bridge.logs import get_logger
+from bridge.projections.rebuild_mark import events_left
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.failures import now_s
 from bridge.projections.worker.ports import Consumer, PartitionId
@@ -58,7 +59,7 @@ class ForeignStoreWatch:
             return
         offsets = await self._projection.store.stored(self._projection.name)  # after the group's
         stored = offsets.get(tp)
-        if committed <= (stored.next_offset if stored else 0):
+        if committed <= (stored.next_offset if stored else 0) or events_left(offsets) is not None:
             self._suspect = self.error = None
         elif suspect is None or suspect.stored != stored:
             self._suspect, self.error = _Suspect(tp, stored, now_s()), None

@@ -183,6 +183,7 @@ class Worker:
 
     async def _register(self) -> None:
         await require_same_tags(self._projection, self._subscription.topics_by_tag)
+        await self._claimer.begin(self._subscription.topics)
 
     async def revoked(self) -> None:
         """Drop all claims, after waiting up to `REVOCATION_S` for the batch in flight."""
