@@ -243,6 +243,10 @@ class Config(Section):
         """Return the top-level `topics` with the keys that the journal sets itself."""
         return self.topics.overridden_by(self.journals[journal].topics)
 
+    def source_of(self, journal: str) -> str:
+        """Return the ``ce_source`` of a journal's records."""
+        return self.journals[journal].source.format(app=self.app, journal=journal)
+
     def records_of(self, journal: str) -> Records:
         """Return the top-level `records` with the keys that the journal sets itself."""
         return effective_records(self.records, self.journals[journal])

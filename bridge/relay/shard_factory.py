@@ -205,8 +205,7 @@ class KafkaShardFactory:
 
     @property
     def _source(self) -> str:
-        config, journal = self._config, self._journal
-        return config.journals[journal].source.format(app=config.app, journal=journal)
+        return self._config.source_of(self._journal)
 
     def _output(self, shard: int) -> ShardOutput:
         config, journal = self._config, self._journal

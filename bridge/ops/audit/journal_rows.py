@@ -71,8 +71,8 @@ def id_header(config: Config, name: str) -> str:
 
 
 def own_source(config: Config, name: str) -> bytes:
-    """Return the ``ce_source`` of the journal's records."""
-    return config.journals[name].source.format(app=config.app, journal=name).encode()
+    """Return the ``ce_source`` of the journal's records, as a header's value."""
+    return config.source_of(name).encode()
 
 
 def event_id_of(row: JournalRow, column: str) -> int | None:

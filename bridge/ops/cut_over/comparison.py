@@ -17,7 +17,6 @@ from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import formatter_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
-from bridge.ops.audit.journal_rows import own_source
 
 __all__ = ["ComparedRecord", "Digests", "Part", "RelayRecords", "digest"]
 
@@ -104,7 +103,7 @@ class RelayRecords:
         topics: Mapping[str, TopicFacts],
         schema_ids: SchemaIds | None,
     ) -> None:
-        records, source = config.records_of(journal), own_source(config, journal).decode()
+        records, source = config.records_of(journal), config.source_of(journal)
         self._topics = topics
         placed = records.debezium.placed_in_headers if records.format == "debezium" else ()
         self._placed = {column.name for column in placed}

@@ -50,7 +50,7 @@ from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.kafka.record_formats import formatter_of, schema_ids_of
 from bridge.kafka.state.cursors import latest_cursors
-from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages, own_source
+from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages
 from bridge.ops.audit.progress import ProgressCallback, with_progress
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
@@ -189,7 +189,7 @@ class JournalCut:
             schema_ids = schema_ids_of(config, name, read_only=True)
             if schema_ids is not None:
                 stack.callback(schema_ids.close)
-            source = own_source(config, name).decode()
+            source = config.source_of(name)
             formatter = formatter_of(config, name, source, schema_ids)
             encoders = {
                 topic: RowEncoder(

@@ -20,7 +20,6 @@ from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.logs import get_logger
-from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.projection.journal_cut import JournalCut
 from bridge.ops.projection.spool import EventSpool
@@ -135,7 +134,7 @@ class Rebuild:
 
     async def _remember(self, journal: str, spool: EventSpool) -> None:
         """Store the dedupe state that the topics would have left, which `wait_for` also reads."""
-        source = own_source(self._config, journal).decode()
+        source = self._config.source_of(journal)
         for tp, heads in groupby(spool.heads(), lambda head: head[:2]):
             if tp not in self._cut.logs:
                 continue  # the topic was deleted
