@@ -1,20 +1,22 @@
 """The public `Projection` class."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack, overload
 from uuid import UUID
 
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
+from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError, UnavailableError, shortened
 from bridge.kafka.client.brokers import Brokers
 from bridge.projections.restarting import RestartingWorker
 from bridge.projections.running import Running, run_in_background
-from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import opened
+from bridge.projections.spec import ProjectionSpec, Start
+from bridge.projections.stores.base import OffsetStore, opened
 from bridge.projections.stores.control import require_control
 from bridge.projections.worker.assemble import assemble_worker
 
@@ -22,6 +24,14 @@ __all__ = ["Projection"]
 
 
 _POLL_PAUSE = Backoff(first_ms=5, max_ms=100)
+
+
+class _Options(TypedDict, total=False):
+    on_error: Literal["stop", "dead_letter"]
+    on_reset: Callable[[Any], object] | None
+    on_failure: Callable[[Exception, Event | None], object] | None
+    timeout_s: float | None
+    concurrency: int
 
 
 @dataclass(frozen=True)
@@ -57,6 +67,60 @@ class Projection(ProjectionSpec):
         concurrency: how many calls of an ``at_least_once`` handler run at once, each for another
             entity.
     """
+
+    if TYPE_CHECKING:
+        # The generated `__init__`, with the handlers that each delivery calls. `tx` is Any, because
+        # its type depends on the store and on the function's own annotation.
+
+        @overload
+        def __init__(
+            self,
+            name: str,
+            tags: Sequence[str],
+            handler: Callable[[Event, Any], object] | None = ...,
+            store: OffsetStore[Any] = ...,
+            delivery: Literal["exactly_once"] = ...,
+            start: Start = ...,
+            attempts: int = ...,
+            batch_max_records: int = ...,
+            *,
+            batch_handler: Callable[[list[Event], Any], object] | None = ...,
+            **options: Unpack[_Options],
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self,
+            name: str,
+            tags: Sequence[str],
+            handler: Callable[[Event], object] | None = ...,
+            store: OffsetStore[Any] = ...,
+            *,
+            delivery: Literal["at_least_once"],
+            start: Start = ...,
+            attempts: int = ...,
+            batch_max_records: int = ...,
+            batch_handler: Callable[[list[Event]], object] | None = ...,
+            **options: Unpack[_Options],
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self,
+            name: str,
+            tags: Sequence[str],
+            handler: Callable[[Event], object] | None,
+            store: OffsetStore[Any],
+            delivery: Literal["at_least_once"],
+            start: Start = ...,
+            attempts: int = ...,
+            batch_max_records: int = ...,
+            *,
+            batch_handler: Callable[[list[Event]], object] | None = ...,
+            **options: Unpack[_Options],
+        ) -> None: ...
+
+        def __init__(self, *arguments: Any, **keywords: Any) -> None: ...
 
     @asynccontextmanager
     async def running(

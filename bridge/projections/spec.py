@@ -4,7 +4,7 @@ import inspect
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
-from typing import Any, Final, Literal, cast
+from typing import Any, Final, Literal, TypeAlias, cast
 
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
@@ -14,7 +14,9 @@ from bridge.projections.handlers.signatures import is_generator
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.stores.memory import MemoryStore
 
-__all__ = ["ProjectionSpec"]
+__all__ = ["ProjectionSpec", "Start"]
+
+Start: TypeAlias = Literal["beginning", "earliest-available", "now"]
 
 _NAME: Final = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 _DELIVERIES: Final = ("exactly_once", "at_least_once")
@@ -31,7 +33,7 @@ class ProjectionSpec:
     handler: Callable[..., Any] | None = None
     store: OffsetStore[Any] = _NO_STORE
     delivery: Literal["exactly_once", "at_least_once"] = "exactly_once"
-    start: Literal["beginning", "earliest-available", "now"] = "beginning"
+    start: Start = "beginning"
     attempts: int = 5
     batch_max_records: int = 500
     _: KW_ONLY

@@ -4,11 +4,10 @@ import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
-from typing import Any, TypedDict
+from typing import TypedDict
 from uuid import UUID
 
-from pydantic import PydanticUserError, TypeAdapter
+from pydantic import PydanticUserError
 
 from bridge.writer.checks import (
     FaultError,
@@ -19,6 +18,7 @@ from bridge.writer.checks import (
 )
 from bridge.writer.errors import InvalidEventError
 from bridge.writer.events import BIGINT_MAX, TAGS_MAX, Event, is_model_class
+from bridge.writer.models import codec_of
 
 __all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
 
@@ -134,7 +134,9 @@ def _payload(payload: object) -> tuple[bytes, str]:
         case str():
             return _utf8(payload), "text/plain;charset=utf-8"
     if is_model_class(type(payload)):
-        return _json(_json_values(payload)), "application/json"
+        return _model_json(payload), "application/json"
+    if isinstance(payload, Mapping):
+        return _json(dict(payload)), "application/json"
     raise FaultError(
         "payload",
         f"payload is {type(payload).__name__}",
@@ -143,18 +145,12 @@ def _payload(payload: object) -> tuple[bytes, str]:
     )
 
 
-@lru_cache(maxsize=1024)
-def _adapter(model: type) -> TypeAdapter[Any]:
-    return TypeAdapter(model)
-
-
-def _json_values(payload: object) -> object:
-    """Return a model as JSON values, in the form that its class validates."""
+def _model_json(payload: object) -> bytes:
+    """Return a model as JSON, unless a typed handler would get other values without an error."""
     model: type = type(payload)
     try:
-        return _adapter(model).dump_python(
-            payload, mode="json", by_alias=True, round_trip=True, warnings="error"
-        )
+        codec = codec_of(model)
+        values = codec.dump(payload)
     except (ValueError, PydanticUserError) as error:
         # Not chained: pydantic's message quotes the payload.
         raise FaultError(
@@ -162,6 +158,15 @@ def _json_values(payload: object) -> object:
             f"pydantic cannot write this {model.__name__} as JSON ({type(error).__name__})",
             "give each field a value of its declared type, and a type that pydantic can serialize",
         ) from None
+    encoded = _json(values)
+    if change := codec.silent_change(payload, values, encoded):
+        raise FaultError(
+            "payload",
+            f"this {model.__name__} would not be read back as it is: {change}",
+            "change the field so that it survives JSON; if the loss is intended, pass the dict "
+            'from model_dump(mode="json", by_alias=True, round_trip=True) and a type',
+        )
+    return encoded
 
 
 def _utf8(text: str) -> bytes:

@@ -49,10 +49,11 @@ class Event:
     Attributes:
         type: name of the event type, not empty; becomes the record's ``ce_type``. If the payload
             is a model, it defaults to the name of its class.
-        payload: a dict is stored as JSON (UTF-8, no spaces, keys in their order), bytes as they
-            are, a str as UTF-8. Values that JSON does not have (Decimal, datetime, NaN, keys that
-            are not str) are refused: how they are written is the application's decision. A pydantic
-            model or a dataclass is stored as pydantic's JSON, with aliases.
+        payload: a mapping, such as a `TypedDict`, is stored as JSON (UTF-8, no spaces, keys in
+            their order), bytes as they are, a str as UTF-8. Values that JSON does not have
+            (Decimal, datetime, NaN, keys that are not str) are refused: how they are written is the
+            application's decision. A pydantic model or a dataclass is stored as pydantic's JSON,
+            with aliases, and refused if it would be read back with other values.
         tags: each becomes one topic; repeated ones count once, order is kept.
         metadata: string pairs that travel as record headers (``traceparent``, …). Keys are header
             tokens; ``content-type`` and names starting with ``ce_`` or ``bridge_`` are reserved.
@@ -62,7 +63,7 @@ class Event:
     """
 
     type: str = ""
-    payload: dict[str, Any] | bytes | str | Model
+    payload: Mapping[str, Any] | bytes | str | Model
     tags: Sequence[str] = ()
     metadata: Mapping[str, str] = field(default_factory=dict)
     timestamp_ms: int | None = None

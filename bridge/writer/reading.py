@@ -1,13 +1,16 @@
 """Read one entity from `bridge_events`, inside the caller's transaction."""
 
+import builtins
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
 from bridge.writer.encoding import check_id
+from bridge.writer.events import Model
+from bridge.writer.models import codec_of
 from bridge.writer.port import EventTable
 from bridge.writer.sqlalchemy_table import head_of
 from bridge.writer.targets import AsyncTarget, SyncTarget, run_async, table_of
@@ -20,6 +23,8 @@ __all__ = [
     "read_events",
     "read_events_async",
 ]
+
+M = TypeVar("M", bound=Model)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +43,11 @@ class RecordedEvent:
     def json(self) -> Any:
         """Parse the payload as JSON. Raises ValueError if it is not JSON."""
         return json.loads(self.payload)
+
+    def parse(self, model: builtins.type[M]) -> M:
+        """Return the payload as a typed handler gets it. Raises pydantic's ValidationError."""
+        parsed: M = codec_of(model).parse(self.payload)
+        return parsed
 
 
 def read_events(

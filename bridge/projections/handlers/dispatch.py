@@ -1,6 +1,6 @@
 """A handler that calls one function for each event type, with the payload as a model.
 
-Payloads are validated as pydantic models or dataclasses. No error quotes a payload.
+Payloads are validated as pydantic models, dataclasses or TypedDicts. No error quotes a payload.
 """
 
 import inspect
@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Literal, TypeVar, overload
 
-from pydantic import PydanticUndefinedAnnotation, PydanticUserError, TypeAdapter, ValidationError
+from pydantic import PydanticUserError, ValidationError
 from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -24,9 +24,12 @@ from bridge.projections.handlers.sessions import (
 )
 from bridge.projections.handlers.signatures import is_async, is_generator, name_of, resolved
 from bridge.projections.handlers.threads import call_on_thread
+from bridge.projections.handlers.typed_dicts import is_typed_dict, with_backported_typed_dicts
 from bridge.projections.stores.base import HandlerMisuseError
+from bridge.writer.aliases import fields_of, nodes_of
 from bridge.writer.events import Event as WriterEvent
 from bridge.writer.events import is_model_class
+from bridge.writer.models import ModelCodec
 
 __all__ = ["Dispatcher"]
 
@@ -50,19 +53,22 @@ class PayloadParser:
         self.model = model
         self._function = function
         try:
-            self._adapter: TypeAdapter[Any] = TypeAdapter(model)
-            self._declared = set(_declared_names(dict(self._adapter.core_schema), set()))
-        except (PydanticUserError, PydanticUndefinedAnnotation) as e:
+            self._codec = ModelCodec(with_backported_typed_dicts(model))
+        except (PydanticUserError, NameError) as e:
+            code = getattr(e, "code", "undefined-annotation")
             raise ConfigError(
-                f"{function}: pydantic cannot validate {model.__name__} ({e.code})",
-                "give its fields types that pydantic supports, defined at module level above the "
-                "function",
+                f"{function}: pydantic cannot validate {model.__name__} ({code})",
+                "import TypedDict from typing_extensions"
+                if code == "typed-dict-version"
+                else "give its fields types that pydantic supports, defined at module level above "
+                "the function",
             ) from e
+        self._declared = set(_declared_names(self._codec.schema))
 
     def parse(self, event: Event) -> object:
         """Return an event's payload as the model. Raises HandlerMisuseError."""
         try:
-            return self._adapter.validate_json(event.payload)
+            return self._codec.parse(event.payload)
         except ValidationError as e:
             problems = [self._describe(one["loc"], one["type"]) for one in e.errors()]
         # Raised outside the `except` block: pydantic's error quotes the payload.
@@ -78,19 +84,13 @@ class PayloadParser:
         return f"{path} ({problem})" if path else problem
 
 
-def _declared_names(schema: object, seen: set[int]) -> Iterator[str]:
+def _declared_names(schema: Mapping[str, Any]) -> Iterator[str]:
     """Yield the names and aliases of all fields in one of pydantic's core schemas."""
-    if not isinstance(schema, dict | list | tuple) or id(schema) in seen:
-        return
-    seen.add(id(schema))
-    if isinstance(schema, dict):
-        if isinstance(fields := schema.get("fields"), dict):
-            yield from fields
+    for node in nodes_of(schema):
+        yield from fields_of(node)
         for key in ("name", "validation_alias"):
-            if isinstance(name := schema.get(key), str):
+            if isinstance(name := node.get(key), str):
                 yield name
-    for child in schema.values() if isinstance(schema, dict) else schema:
-        yield from _declared_names(child, seen)
 
 
 class Dispatcher:
@@ -117,7 +117,7 @@ class Dispatcher:
 
         The function is async or plain, and takes any of these parameters, in any order:
 
-        - the payload, annotated with a pydantic model or a dataclass;
+        - the payload, annotated with a pydantic model, a dataclass or a `TypedDict`;
         - the event, annotated with `Event`, or named `event` without an annotation;
         - the transaction, annotated with a session or connection of SQLAlchemy, or named `tx`.
 
@@ -229,8 +229,8 @@ class _Route:
         if role is None:
             raise ConfigError(
                 f"{where} is not a payload, an event or a transaction",
-                "annotate it with one pydantic model or dataclass, with Event, or with a session "
-                "or connection of SQLAlchemy",
+                "annotate it with one pydantic model, dataclass or TypedDict, with Event, or with "
+                "a session or connection of SQLAlchemy",
             )
         if role in self._roles.values():
             raise ConfigError(f"{where} is the second to take the {role}", "remove one of them")
@@ -245,7 +245,7 @@ class _Route:
 def _role(name: str, kind: object) -> _Role | None:
     if kind is Event or (name == "event" and kind is inspect.Parameter.empty):
         return "event"
-    if is_model_class(kind):
+    if is_model_class(kind) or (is_typed_dict(kind) and name != "tx"):
         return "payload"
     is_tx = name == "tx" or is_session_class(kind) or kind in (Connection, AsyncConnection)
     return "tx" if is_tx else None
