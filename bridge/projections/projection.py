@@ -1,6 +1,5 @@
 """The public `Projection` class."""
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -9,21 +8,16 @@ from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack, overload
 from uuid import UUID
 
 from bridge.config import Config
-from bridge.core.model.backoff import Backoff
 from bridge.envelope.inbound import Event
-from bridge.errors import ConfigError, UnavailableError, shortened
 from bridge.kafka.client.brokers import Brokers
 from bridge.projections.restarting import RestartingWorker
 from bridge.projections.running import Running, run_in_background
 from bridge.projections.spec import ProjectionSpec, Start
-from bridge.projections.stores.base import OffsetStore, opened
-from bridge.projections.stores.control import require_control
+from bridge.projections.stores.base import OffsetStore
+from bridge.projections.waiting import wait_for_event, wait_for_event_sync
 from bridge.projections.worker.assemble import assemble_worker
 
 __all__ = ["Projection"]
-
-
-_POLL_PAUSE = Backoff(first_ms=5, max_ms=100)
 
 
 class _Options(TypedDict, total=False):
@@ -151,6 +145,8 @@ class Projection(ProjectionSpec):
     ) -> None:
         """Return once an event is in the read model, whichever process applies it.
 
+        It may be awaited in the event loop of any thread.
+
         Args:
             timeout: seconds; None waits without a limit.
             tags: the event's tags. Needed only if the entity's events differ in their first tag
@@ -162,36 +158,19 @@ class Projection(ProjectionSpec):
         """
         await wait_for_event(self, str(persistence_id), sequence_nr, timeout, tags, source)
 
+    def wait_for_sync(
+        self,
+        persistence_id: str | UUID,
+        sequence_nr: int,
+        timeout: float | None = 5.0,
+        *,
+        tags: Sequence[str] | None = None,
+        source: str | None = None,
+    ) -> None:
+        """Block the calling thread as `wait_for` blocks a task.
 
-async def wait_for_event(
-    projection: ProjectionSpec,
-    persistence_id: str,
-    sequence_nr: int,
-    timeout_s: float | None,
-    tags: Sequence[str] | None,
-    source: str | None,
-) -> None:
-    """Poll the store; see `Projection.wait_for`."""
-    first = [tag for tag in tags or () if tag in projection.tags][:1]
-    if tags is not None and not first:
-        raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
-    polls, outage = 0, None
-    try:
-        async with asyncio.timeout(timeout_s):
-            while True:
-                try:
-                    async with opened(projection.store):
-                        has_applied = require_control(projection.store, "wait_for").has_applied
-                        event = (projection.name, persistence_id, sequence_nr)
-                        while not await has_applied(*event, tags=first or None, source=source):
-                            polls, outage = polls + 1, None
-                            await asyncio.sleep(_POLL_PAUSE.delay_ms(polls) / 1000)
-                        return
-                except UnavailableError as e:
-                    outage = e
-                    await asyncio.sleep(_POLL_PAUSE.max_ms / 1000)
-    except TimeoutError:
-        raise TimeoutError(
-            f"projection {projection.name} has not applied event "
-            f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s"
-        ) from outage
+        Raises:
+            TimeoutError: the event was not applied in time, or it is a dead letter.
+            ConfigError: the store is open in an event loop that this call would block.
+        """
+        wait_for_event_sync(self, str(persistence_id), sequence_nr, timeout, tags, source)

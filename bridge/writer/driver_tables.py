@@ -84,7 +84,7 @@ class _DriverTable(ABC):
     def advance_counter(self, count: int) -> int | None:
         counter = self._table("bridge_counter")
         self._fetch(f"UPDATE {counter} SET last = last + {self._parameter(1)}", count)
-        found = self._fetch(f"SELECT last FROM {counter} WHERE last >= {self._parameter(1)}", count)
+        found = self._fetch(f"SELECT last FROM {counter}")
         return int(found[0][0]) if found else None
 
     def insert(self, rows: Sequence[EventRow], first_id: int | None) -> None:
@@ -151,7 +151,7 @@ class DjangoTable(_DriverTable):
 
     def _fetch(self, sql: str, *values: object) -> Sequence[Sequence[Any]]:
         with self._connection.cursor() as cursor:
-            cursor.execute(sql, values or None)
+            cursor.execute(sql, values)
             return cursor.fetchall() if cursor.description else ()
 
     def _execute_many(self, sql: str, rows: Sequence[Sequence[object]]) -> None:

@@ -46,7 +46,8 @@ class RecordedEvent:
 
     def parse(self, model: builtins.type[M]) -> M:
         """Return the payload as a typed handler gets it. Raises pydantic's ValidationError."""
-        parsed: M = codec_of(model).parse(self.payload)
+        kind: builtins.type = model
+        parsed: M = codec_of(kind).parse(self.payload)
         return parsed
 
 

@@ -1,0 +1,180 @@
+"""Wait until an event is in a read model, from any thread and any event loop.
+
+Connections belong to one event loop. Unless a `SqlStore` is open in the caller's, a copy of it is
+polled in the loop of a background thread, which all callers in the process share.
+"""
+
+import asyncio
+import os
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import nullcontext, suppress
+from functools import partial
+from typing import Any, Final, TypeAlias
+from weakref import WeakKeyDictionary
+
+from bridge.core.model.backoff import Backoff
+from bridge.errors import ConfigError, UnavailableError, shortened
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import OffsetStore, opened
+from bridge.projections.stores.control import require_control
+from bridge.projections.stores.sql import SqlStore
+
+__all__ = ["wait_for_event", "wait_for_event_sync"]
+
+_Query: TypeAlias = Callable[[OffsetStore[Any]], Awaitable[bool]]
+
+_POLL_PAUSE: Final = Backoff(first_ms=5, max_ms=100)
+
+IDLE_S = 2.0
+"""How long a copy keeps its connections after a poll. PostgreSQL's DROP DATABASE waits for 5 s."""
+
+
+async def wait_for_event(
+    projection: ProjectionSpec,
+    persistence_id: str,
+    sequence_nr: int,
+    timeout_s: float | None,
+    tags: Sequence[str] | None,
+    source: str | None,
+) -> None:
+    """Poll the store; see `Projection.wait_for`."""
+    first = [tag for tag in tags or () if tag in projection.tags][:1]
+    if tags is not None and not first:
+        raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
+
+    async def has_applied(store: OffsetStore[Any]) -> bool:
+        return await require_control(store, "wait_for").has_applied(
+            projection.name, persistence_id, sequence_nr, tags=first or None, source=source
+        )
+
+    store, polls, outage = projection.store, 0, None
+    is_sql = isinstance(store, SqlStore)
+    poll = partial(_poll, has_applied) if is_sql else has_applied
+    try:
+        async with asyncio.timeout(timeout_s):
+            while True:
+                try:
+                    async with nullcontext() if is_sql else opened(store):
+                        while not await poll(store):
+                            polls, outage = polls + 1, None
+                            await asyncio.sleep(_POLL_PAUSE.delay_ms(polls) / 1000)
+                        return
+                except UnavailableError as e:
+                    outage = e
+                    await asyncio.sleep(_POLL_PAUSE.max_ms / 1000)
+    except TimeoutError:
+        raise TimeoutError(
+            f"projection {projection.name} has not applied event "
+            f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s"
+        ) from outage
+
+
+def wait_for_event_sync(projection: ProjectionSpec, *arguments: Any) -> None:
+    """Block this thread on `wait_for_event`, which takes the same arguments."""
+    store, loop = projection.store, asyncio._get_running_loop()
+    if loop is not None and isinstance(store, SqlStore) and store.event_loop is loop:
+        raise ConfigError(
+            f"wait_for_sync would block the event loop that runs the store of {projection.name}",
+            "use `await wait_for(…)` there, or call it on another thread",
+        )
+
+    async def wait() -> TimeoutError | None:
+        try:
+            await wait_for_event(projection, *arguments)
+        except TimeoutError as e:  # a future would replace it with one that has no cause
+            return e
+        return None
+
+    waiting = asyncio.run_coroutine_threadsafe(wait(), _backgrounds[-1].loop())
+    try:
+        if timeout := waiting.result():
+            raise timeout
+    finally:
+        waiting.cancel()  # after a KeyboardInterrupt
+
+
+async def _poll(query: _Query, store: Any) -> bool:
+    """Run a query on a `SqlStore` or its copy, in the event loop that has the connections."""
+    here, home = asyncio.get_running_loop(), store.event_loop
+    background = _backgrounds[-1]
+    if home is not here and (copy := background.copy_of(store)):
+        return await _run_in(background.loop(), copy.run(query))
+
+    async def run() -> bool:
+        async with opened(store):
+            return await query(store)
+
+    # SQLite in memory has no copy, so its callers meet in one loop.
+    return await _run_in(home or background.loop(), run())
+
+
+async def _run_in(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, bool]) -> bool:
+    if loop is asyncio.get_running_loop():
+        return await work
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop))
+
+
+class _Copy:
+    """The copy of a store, which stays open until it has been idle for `IDLE_S`."""
+
+    def __init__(self, store: SqlStore) -> None:
+        self._store = store
+        self._timer: asyncio.TimerHandle | None = None
+        """Set while this object counts as one user of the store."""
+        self._closing: set[asyncio.Task[None]] = set()
+
+    async def run(self, query: _Query) -> bool:
+        await self._store.open()
+        stays_open = False
+        try:
+            result = await query(self._store)
+            if self._timer is None:
+                stays_open = True
+            else:
+                self._timer.cancel()
+            self._timer = asyncio.get_running_loop().call_later(IDLE_S, self._release)
+            return result
+        finally:
+            if not stays_open:
+                await self._store.close()
+
+    def _release(self) -> None:
+        async def close() -> None:
+            with suppress(Exception):  # the connections are broken already
+                await self._store.close()
+
+        self._timer, task = None, asyncio.create_task(close())
+        self._closing.add(task)
+        task.add_done_callback(self._closing.discard)
+
+
+class _Background:
+    """One process's thread, which starts at its first use, and its copies of stores."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._copies = WeakKeyDictionary[SqlStore, _Copy | None]()
+
+    def loop(self) -> asyncio.AbstractEventLoop:
+        with self._lock:
+            if self._loop is None:
+                loop = asyncio.new_event_loop()
+                threading.Thread(target=loop.run_forever, name="bridge-wait", daemon=True).start()
+                self._loop = loop
+            return self._loop
+
+    def copy_of(self, store: SqlStore) -> _Copy | None:
+        with self._lock:
+            if store not in self._copies:
+                copy = store.with_own_pool()
+                self._copies[store] = None if copy is None else _Copy(copy)
+            return self._copies[store]
+
+
+_backgrounds = [_Background()]
+"""The last is this process's. The others are kept, or their finalizers would close the parent's
+connections."""
+
+os.register_at_fork(after_in_child=lambda: _backgrounds.append(_Background()))
