@@ -1,27 +1,31 @@
 """The public `Projection` class."""
 
-import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack, overload
 from uuid import UUID
 
 from bridge.config import Config
-from bridge.core.model.backoff import Backoff
-from bridge.errors import ConfigError, UnavailableError, shortened
+from bridge.envelope.inbound import Event
 from bridge.kafka.client.brokers import Brokers
 from bridge.projections.restarting import RestartingWorker
 from bridge.projections.running import Running, run_in_background
-from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import opened
-from bridge.projections.stores.control import require_control
+from bridge.projections.spec import ProjectionSpec, Start
+from bridge.projections.stores.base import OffsetStore
+from bridge.projections.waiting import wait_for_event, wait_for_event_sync
 from bridge.projections.worker.assemble import assemble_worker
 
 __all__ = ["Projection"]
 
 
-_POLL_PAUSE = Backoff(first_ms=5, max_ms=100)
+class _Options(TypedDict, total=False):
+    on_error: Literal["stop", "dead_letter"]
+    on_reset: Callable[[Any], object] | None
+    on_failure: Callable[[Exception, Event | None], object] | None
+    timeout_s: float | None
+    concurrency: int
 
 
 @dataclass(frozen=True)
@@ -58,6 +62,60 @@ class Projection(ProjectionSpec):
             entity.
     """
 
+    if TYPE_CHECKING:
+        # The generated `__init__`, with the handlers that each delivery calls. `tx` is Any, because
+        # its type depends on the store and on the function's own annotation.
+
+        @overload
+        def __init__(
+            self,
+            name: str,
+            tags: Sequence[str],
+            handler: Callable[[Event, Any], object] | None = ...,
+            store: OffsetStore[Any] = ...,
+            delivery: Literal["exactly_once"] = ...,
+            start: Start = ...,
+            attempts: int = ...,
+            batch_max_records: int = ...,
+            *,
+            batch_handler: Callable[[list[Event], Any], object] | None = ...,
+            **options: Unpack[_Options],
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self,
+            name: str,
+            tags: Sequence[str],
+            handler: Callable[[Event], object] | None = ...,
+            store: OffsetStore[Any] = ...,
+            *,
+            delivery: Literal["at_least_once"],
+            start: Start = ...,
+            attempts: int = ...,
+            batch_max_records: int = ...,
+            batch_handler: Callable[[list[Event]], object] | None = ...,
+            **options: Unpack[_Options],
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self,
+            name: str,
+            tags: Sequence[str],
+            handler: Callable[[Event], object] | None,
+            store: OffsetStore[Any],
+            delivery: Literal["at_least_once"],
+            start: Start = ...,
+            attempts: int = ...,
+            batch_max_records: int = ...,
+            *,
+            batch_handler: Callable[[list[Event]], object] | None = ...,
+            **options: Unpack[_Options],
+        ) -> None: ...
+
+        def __init__(self, *arguments: Any, **keywords: Any) -> None: ...
+
     @asynccontextmanager
     async def running(
         self, config: Config, brokers: Brokers | None = None, *, restart: bool = False
@@ -87,6 +145,8 @@ class Projection(ProjectionSpec):
     ) -> None:
         """Return once an event is in the read model, whichever process applies it.
 
+        It may be awaited in the event loop of any thread.
+
         Args:
             timeout: seconds; None waits without a limit.
             tags: the event's tags. Needed only if the entity's events differ in their first tag
@@ -98,36 +158,19 @@ class Projection(ProjectionSpec):
         """
         await wait_for_event(self, str(persistence_id), sequence_nr, timeout, tags, source)
 
+    def wait_for_sync(
+        self,
+        persistence_id: str | UUID,
+        sequence_nr: int,
+        timeout: float | None = 5.0,
+        *,
+        tags: Sequence[str] | None = None,
+        source: str | None = None,
+    ) -> None:
+        """Block the calling thread as `wait_for` blocks a task.
 
-async def wait_for_event(
-    projection: ProjectionSpec,
-    persistence_id: str,
-    sequence_nr: int,
-    timeout_s: float | None,
-    tags: Sequence[str] | None,
-    source: str | None,
-) -> None:
-    """Poll the store; see `Projection.wait_for`."""
-    first = [tag for tag in tags or () if tag in projection.tags][:1]
-    if tags is not None and not first:
-        raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
-    polls, outage = 0, None
-    try:
-        async with asyncio.timeout(timeout_s):
-            while True:
-                try:
-                    async with opened(projection.store):
-                        has_applied = require_control(projection.store, "wait_for").has_applied
-                        event = (projection.name, persistence_id, sequence_nr)
-                        while not await has_applied(*event, tags=first or None, source=source):
-                            polls, outage = polls + 1, None
-                            await asyncio.sleep(_POLL_PAUSE.delay_ms(polls) / 1000)
-                        return
-                except UnavailableError as e:
-                    outage = e
-                    await asyncio.sleep(_POLL_PAUSE.max_ms / 1000)
-    except TimeoutError:
-        raise TimeoutError(
-            f"projection {projection.name} has not applied event "
-            f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s"
-        ) from outage
+        Raises:
+            TimeoutError: the event was not applied in time, or it is a dead letter.
+            ConfigError: the store is open in an event loop that this call would block.
+        """
+        wait_for_event_sync(self, str(persistence_id), sequence_nr, timeout, tags, source)
