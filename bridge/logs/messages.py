@@ -74,6 +74,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "index_is_read_in_part": "Only a part of the index is read; the sweep finds the other events.",
     "index_expiry_not_set": "No lifecycle rule expires the index objects.",
     "object_is_not_of_the_journal": "An object under the journal's prefix is not an append.",
+    "payload_changes": "An appended model would be read back with other values.",
     "append_not_indexed": "An append is stored without its index entry; the sweep finds it.",
     "stream_skipped": "A part of the DynamoDB stream was skipped; the sweep finds its events.",
     "stream_trimmed": "The DynamoDB stream was trimmed; the sweep finds its events.",

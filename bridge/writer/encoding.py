@@ -4,11 +4,13 @@ import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import lru_cache
 from typing import TypedDict
 from uuid import UUID
 
 from pydantic import PydanticUserError
 
+from bridge.logs import get_logger
 from bridge.writer.checks import (
     FaultError,
     check_bigint,
@@ -21,6 +23,8 @@ from bridge.writer.events import BIGINT_MAX, TAGS_MAX, Event, is_model_class
 from bridge.writer.models import codec_of
 
 __all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
+
+_log = get_logger("bridge.writer")
 
 
 class EventFields(TypedDict):
@@ -146,7 +150,7 @@ def _payload(payload: object) -> tuple[bytes, str]:
 
 
 def _model_json(payload: object) -> bytes:
-    """Return a model as JSON, unless a typed handler would get other values without an error."""
+    """Return a model as JSON, and warn if a typed handler would get other values."""
     model: type = type(payload)
     try:
         codec = codec_of(model)
@@ -160,13 +164,14 @@ def _model_json(payload: object) -> bytes:
         ) from None
     encoded = _json(values)
     if change := codec.silent_change(payload, values, encoded):
-        raise FaultError(
-            "payload",
-            f"this {model.__name__} would not be read back as it is: {change}",
-            "change the field so that it survives JSON; if the loss is intended, pass the dict "
-            'from model_dump(mode="json", by_alias=True, round_trip=True) and a type',
-        )
+        _warn_once(model, change)
     return encoded
+
+
+@lru_cache(maxsize=1024)
+def _warn_once(model: type, change: str) -> None:
+    """The loss may be intended, as with a secret, so it must not fail the application's write."""
+    _log.warning("payload_changes", model=model.__qualname__, change=change)
 
 
 def _utf8(text: str) -> bytes:

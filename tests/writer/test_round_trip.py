@@ -1,8 +1,9 @@
-"""A typed handler gets the values that were appended, or the append is refused."""
+"""A typed handler gets the values that were appended, or the append warns."""
 
 import asyncio
 import dataclasses
 import json
+import re
 import sys
 from collections import deque
 from collections.abc import Sequence
@@ -37,7 +38,9 @@ from bridge.errors import ConfigError
 from bridge.projections import Dispatcher
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.testing import make_events
-from bridge.writer import Event, InvalidEventError
+from bridge.writer import Event
+from bridge.writer.encoding import _warn_once
+from tests.logs.capture import capture_logs
 
 
 def handled(model, payload):
@@ -49,7 +52,9 @@ def handled(model, payload):
 
     note.__annotations__["payload"] = model
     handler.on("T")(note)
-    (event,) = make_events("a", Event(type="T", payload=payload))
+    with capture_logs() as logs:
+        (event,) = make_events("a", Event(type="T", payload=payload))
+    assert logs == []
     asyncio.run(handler(event))
     return got[0]
 
@@ -238,10 +243,14 @@ class NotInitialised:
         (NotInitialised().filled(), "changes value"),
     ],
 )
-def test_a_value_that_would_change_is_refused(written, why):
-    with pytest.raises(InvalidEventError, match=why) as refusal:
-        stored(written)
-    assert "hunter2" not in str(refusal.value)
+def test_a_value_that_would_change_is_stored_with_one_warning(written, why):
+    _warn_once.cache_clear()
+    with capture_logs() as logs:
+        assert stored(written) == stored(written)
+    [warning] = logs
+    assert (warning["event"], warning["log_level"]) == ("payload_changes", "warning")
+    assert re.search(why, warning["change"])
+    assert "hunter2" not in str(warning)
 
 
 def test_intended_conversions_are_stored():

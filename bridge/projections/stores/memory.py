@@ -192,7 +192,7 @@ class MemoryStore:
         """Return an entity's last sequence number, by topic and source."""
         return {
             (topic, key.source): head.sequence_nr
-            for (name, topic, key), head in self._heads.items()
+            for (name, topic, key), head in self._heads.copy().items()  # `wait_for` on any thread
             if name == projection and key.entity == entity
         }
 
