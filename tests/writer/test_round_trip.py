@@ -38,7 +38,7 @@ from bridge.errors import ConfigError
 from bridge.projections import Dispatcher
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.testing import make_events
-from bridge.writer import Event
+from bridge.writer import Event, InvalidEventError
 from bridge.writer.encoding import _warn_once
 from tests.logs.capture import capture_logs
 
@@ -237,8 +237,6 @@ class NotInitialised:
         (one_field(Left | Right)(value=Right()), "value is Right, read as Left"),
         (one_field(Annotated[int, AfterValidator(lambda n: n * 100)])(value=1), "changes value"),
         (one_field(bytes, ser_json_bytes="base64")(value=b"hunter2"), "changes value"),
-        (one_field(bytes)(value=b"\xff"), "cannot write"),
-        (one_field(float)(value=float("inf")), "written as JSON"),
         (one_field(Any)(value=[float("nan")]), "NaN|written as JSON"),
         (NotInitialised().filled(), "changes value"),
     ],
@@ -251,6 +249,18 @@ def test_a_value_that_would_change_is_stored_with_one_warning(written, why):
     assert (warning["event"], warning["log_level"]) == ("payload_changes", "warning")
     assert re.search(why, warning["change"])
     assert "hunter2" not in str(warning)
+
+
+@pytest.mark.parametrize(
+    ("written", "why"),
+    [
+        (one_field(bytes)(value=b"\xff"), "cannot write"),
+        (one_field(float)(value=float("inf")), "written as JSON"),
+    ],
+)
+def test_a_value_that_json_cannot_hold_is_refused(written, why):
+    with pytest.raises(InvalidEventError, match=why):
+        stored(written)
 
 
 def test_intended_conversions_are_stored():
