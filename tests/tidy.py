@@ -32,7 +32,7 @@ LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"alembic", "ops", "testing"}),
     frozenset({"demo", "service"}),
     frozenset({"cli"}),
-    frozenset({"__main__"}),
+    frozenset({"__main__", "django"}),
 )
 """Parts of the package, lowest first. A part imports from itself and from lower layers only."""
 
@@ -54,6 +54,11 @@ ENTRY_MODULES = (
     "bridge.projections",
     "bridge.alembic",
     "bridge.testing",
+    "bridge.django",
+    "bridge.django.apps",
+    "bridge.django.management.commands.bridge",
+    "bridge.django.migrations.0001_initial",
+    "bridge.django.testing",
 )
 """What users run or import, tests of their own included: every other module has to be reached from
 here."""

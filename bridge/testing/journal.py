@@ -13,7 +13,7 @@ from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError
 from bridge.journals.registry import open_installer
 
-__all__ = ["create_journal"]
+__all__ = ["create_journal", "sqlite_statements"]
 
 _BY_BACKEND = ("mariadb", "mysql", "postgresql", "sqlite")
 """`bridge init` chooses its own driver for these, whichever the application uses."""
@@ -61,10 +61,13 @@ def _install(url: URL, schema: str | None, counted: bool) -> None:
             )
         Path(str(url.database)).touch()  # `bridge init` creates no database
     url = url.set(drivername=backend) if backend in _BY_BACKEND else url
+    location, mark, query = url.render_as_string(hide_password=False).partition("?")
+    if backend == "postgresql":  # SQLAlchemy writes a space as it is, or as a plus sign
+        location, query = location.replace(" ", "%20"), query.replace("+", "%20")
     settings = {
         "APP": "test",
         "KAFKA__BOOTSTRAP_SERVERS": "unused.invalid:9092",
-        "JOURNALS__EVENTS__URL": url.render_as_string(hide_password=False),
+        "JOURNALS__EVENTS__URL": location + mark + query,
         "JOURNALS__EVENTS__LAYOUT": "bridge",
         "JOURNALS__EVENTS__ORDERING": "counter" if counted else "auto",
         **({"JOURNALS__EVENTS__SCHEMA": schema} if schema else {}),
@@ -74,14 +77,16 @@ def _install(url: URL, schema: str | None, counted: bool) -> None:
 
 
 def _copy_into(connection: Connection, schema: str | None, counted: bool) -> None:
-    """Install into a temporary file, and repeat its statements on a connection to SQLite."""
-    if inspect(connection).has_table("bridge_events"):
-        return
+    if not inspect(connection).has_table("bridge_events"):
+        for statement in sqlite_statements(schema, counted=counted):
+            connection.exec_driver_sql(statement)
+
+
+def sqlite_statements(schema: str | None = None, *, counted: bool = False) -> list[str]:
+    """Install into a temporary file, and return the statements that repeat it elsewhere."""
     with TemporaryDirectory() as folder:
         file = f"{folder}/journal.db"
         _install(URL.create("sqlite", database=file), schema, counted)
         with closing(sqlite3.connect(file)) as installed:
             statements = list(installed.iterdump())
-    for statement in statements:
-        if statement.startswith(("CREATE", 'INSERT INTO "bridge_')):
-            connection.exec_driver_sql(statement)
+    return [one for one in statements if one.startswith(("CREATE", 'INSERT INTO "bridge_'))]

@@ -1,0 +1,175 @@
+"""Read models that are Django models."""
+
+import asyncio
+import re
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any, Final, cast
+
+import structlog
+from asgiref.sync import sync_to_async
+from django.db import (
+    DEFAULT_DB_ALIAS,
+    Error,
+    InterfaceError,
+    OperationalError,
+    close_old_connections,
+    connections,
+)
+from sqlalchemy import Connection
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.django.atomic import call_atomically
+from bridge.django.connection_thread import ConnectionThread
+from bridge.django.engine import django_engine, thread_of
+from bridge.projections.handlers.causes import cause_of
+from bridge.projections.handlers.hosting import thread_scope
+from bridge.projections.handlers.threads import call_on_thread
+from bridge.projections.stores.base import HandlerMisuseError, causes
+from bridge.projections.stores.database import ReadModelDatabase, guard_of
+from bridge.projections.stores.errors import code_of
+from bridge.projections.stores.sql import IsolationLevel, SqlStore
+
+__all__ = ["DjangoStore"]
+
+_log = structlog.get_logger("bridge.projection")
+
+_ON_COMMIT: Final = "bridge_on_commit"
+_NOT_CONNECTED: Final = ("mysql 0", "mysql 1040", "mysql 2002", "mysql 2003")
+_PSYCOPG_NOT_CONNECTED: Final = re.compile("connect|consuming input|flushing|resolve host")
+"""psycopg's own errors have no SQLSTATE."""
+
+
+class DjangoStore(SqlStore):
+    """Stores offsets in a database of Django's, in the transaction in which handlers use the ORM.
+
+    An ``exactly_once`` handler is a plain function. It runs inside an `atomic` block, and its `tx`
+    is Django's connection.
+
+    Args:
+        using: the database's alias in `settings.DATABASES`.
+        max_idle_s, isolation_level: as for `SqlStore`.
+
+    Raises:
+        ConfigError: Django has no such database, or bridge does not support its engine.
+    """
+
+    def __init__(
+        self,
+        using: str = DEFAULT_DB_ALIAS,
+        *,
+        max_idle_s: float = 60.0,
+        isolation_level: IsolationLevel | None = None,
+    ) -> None:
+        self.using = using
+        engine = django_engine(using)
+        super().__init__(engine, max_idle_s=max_idle_s, isolation_level=isolation_level)
+        self._connected = _DjangoDatabase(engine, self._tables, max_idle_s, isolation_level)
+
+    async def call_in_transaction(self, tx: AsyncConnection, call: Callable[[Any], object]) -> None:
+        thread = await thread_of(tx)
+        try:
+            tx.info[_ON_COMMIT] += await thread.run(_call_guarded, thread, tx, call)
+        finally:
+            if thread.is_abandoned or not thread.is_open:
+                await tx.invalidate()
+
+    @asynccontextmanager
+    async def outside_transaction(self) -> AsyncIterator[None]:
+        token = thread_scope.set(_like_a_request)
+        try:
+            yield
+        except Error:  # an async handler's queries run on a thread of asgiref's
+            await sync_to_async(close_old_connections)()
+            raise
+        finally:
+            thread_scope.reset(token)
+
+    async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
+        try:
+            await super().after_handler(tx, failed=failed)
+        except HandlerMisuseError as e:
+            e.args = (str(e).replace("tx.begin_nested()", "transaction.atomic()"),)
+            raise
+
+    def is_gone(self, error: BaseException) -> bool:
+        is_gone = super().is_gone
+        return any(is_gone(cause) or _is_disconnected(cause) for cause in causes(error))
+
+    def is_transient(self, error: BaseException) -> bool:
+        return super().is_transient(error) or any(map(_is_disconnected, causes(error)))
+
+
+class _DjangoDatabase(ReadModelDatabase):
+    async def disconnect(self) -> None:
+        await self._engine.dispose()
+
+    @asynccontextmanager
+    async def guarded(self, *arguments: Any, **options: Any) -> AsyncIterator[AsyncConnection]:
+        """Run the functions of `transaction.on_commit` afterwards, outside any transaction."""
+        hooks: list[Callable[[], object]] = []
+        async with super().guarded(*arguments, **options) as tx:
+            tx.info[_ON_COMMIT] = hooks
+            yield tx
+        if hooks:
+            try:
+                async with asyncio.timeout(self.max_idle_s or None):
+                    await call_on_thread(_run_hooks, hooks)
+            except TimeoutError:
+                _log.warning("on_commit_failed", error=f"not done after {self.max_idle_s:g} s")
+
+
+def _call_guarded(
+    thread: ConnectionThread, tx: AsyncConnection, call: Callable[[Any], object]
+) -> list[Callable[[], object]]:
+    """Call a handler, and show its statements to the guard. Return its `on_commit` functions."""
+    guard, watched, wrapper = guard_of(tx), cast("Connection", tx.sync_connection), thread.wrapper
+
+    def watch(execute: Callable[..., object], sql: Any, values: Any, many: bool, at: Any) -> object:
+        if thread.is_abandoned:
+            raise InterfaceError("the handler was cancelled, and its transaction is rolled back")
+        watched.dispatch.before_cursor_execute(watched, at["cursor"], sql, values, None, many)
+        try:
+            return execute(sql, values, many, at)
+        except Error as e:
+            guard.note_error(e.__cause__ or e)
+            raise
+
+    wrapper.run_on_commit = []
+    try:
+        with wrapper.execute_wrapper(watch):
+            call_atomically(wrapper, call)
+    finally:
+        for other in connections.all(initialized_only=True):
+            if other is not wrapper:
+                other.close_if_unusable_or_obsolete()
+    return [hook for _, hook, _ in wrapper.run_on_commit]
+
+
+def _run_hooks(hooks: list[Callable[[], object]]) -> None:
+    with _like_a_request():
+        for hook in hooks:
+            try:
+                hook()
+            except Exception as e:  # noqa: BLE001 - the events are applied, and cannot be repeated
+                _log.error("on_commit_failed", error=cause_of(e))
+
+
+@contextmanager
+def _like_a_request() -> Iterator[None]:
+    """Replace this thread's connections if they are broken, or older than `CONN_MAX_AGE`."""
+    close_old_connections()
+    try:
+        yield
+    finally:
+        close_old_connections()
+
+
+def _is_disconnected(error: BaseException) -> bool:
+    """Return whether an error of Django's means that it has no connection to the server."""
+    origin = error.__cause__
+    if not isinstance(error, OperationalError | InterfaceError) or origin is None:
+        return False
+    if type(origin).__module__.startswith("psycopg") and not code_of(origin):
+        return _PSYCOPG_NOT_CONNECTED.search(str(origin)) is not None
+    return code_of(origin) in _NOT_CONNECTED
