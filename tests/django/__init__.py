@@ -1,0 +1,1 @@
+"""Tests of the Django app. This package is also their Django project, and its only app."""

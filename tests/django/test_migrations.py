@@ -1,0 +1,110 @@
+"""The migration creates what `bridge init` and a store would."""
+
+import pytest
+from django.core.management import call_command
+from django.db import connection, connections, transaction
+from django.test.utils import override_settings
+from sqlalchemy import inspect, make_url
+
+from bridge.projections import SqlStore
+from bridge.projections.stores.tables import ProjectionTables
+from bridge.testing import create_journal
+from bridge.writer import Event, append, read_events
+from tests.django.settings import database_settings
+from tests.hostile.relays import Bridge, write_config
+from tests.projections.handlers.test_handlers import project
+from tests.projections.stores.databases import run_sql, sync_engine, url_of
+
+PROJECTION_TABLES = set(ProjectionTables(None).metadata.tables)
+JOURNAL_TABLES = {"bridge_events", "bridge_state"}
+
+
+def _migrate(*arguments, **options):
+    call_command("migrate", "bridge", *arguments, verbosity=0, **options)
+
+
+def _tables(alias="default"):
+    return {t for t in connections[alias].introspection.table_names() if t.startswith("bridge")}
+
+
+def _schema(url):
+    with sync_engine(url).connect() as other:
+        found = inspect(other)
+        return {
+            table: (
+                [(c["name"], str(c["type"]), c["nullable"]) for c in found.get_columns(table)],
+                found.get_pk_constraint(table)["constrained_columns"],
+                [(index["name"], index["column_names"]) for index in found.get_indexes(table)],
+            )
+            for table in found.get_table_names()
+            if table.startswith("bridge")
+        }
+
+
+def _append_and_read():
+    with transaction.atomic():
+        append(connection, "anna", [Event(payload={}, type="Placed")], expected_sequence_nr=0)
+    return [event.type for event in read_events(connection, "anna")]
+
+
+def test_the_tables_equal_those_of_init_and_a_store_and_existing_ones_are_kept(url, use, tmp_path):
+    use(default=database_settings(url))
+    _migrate()
+    migrated = _schema(url)
+    assert migrated.keys() == PROJECTION_TABLES | JOURNAL_TABLES
+    bridge = Bridge(tmp_path / "bridge.yaml", tmp_path / "log")
+    journal = {"url": url, "layout": "bridge"}
+    write_config(
+        bridge.config, app="shop", bootstrap_servers="127.0.0.1:1", journal=journal, partitions=1
+    )
+    assert "installed" in bridge.call("init")
+    assert _schema(url) == migrated
+
+    bridge.call("uninstall")
+    for table in PROJECTION_TABLES:
+        run_sql(url, f"DROP TABLE {table}")
+    create_journal(url)
+    project(lambda _event, _tx: None, SqlStore(url))
+    assert _schema(url) == migrated
+
+    assert _append_and_read() == ["Placed"]
+    _migrate("zero")
+    _migrate()
+    assert len(read_events(connection, "anna")) == 1
+    assert run_sql(url, "SELECT next_offset FROM bridge_projection_offsets") == [(10,)]
+
+
+def test_a_test_database_in_memory_gets_the_tables(use):
+    use(default=database_settings("sqlite:///:memory:"))
+    connection.creation.create_test_db(verbosity=0, serialize=False)
+    try:
+        assert _tables() == PROJECTION_TABLES | JOURNAL_TABLES
+        assert _append_and_read() == ["Placed"]
+    finally:
+        connection.connection.close()
+
+
+def test_a_router_chooses_the_databases(use, tmp_path):
+    class Router:
+        def allow_migrate(self, db, app_label, model_name=None, **_):
+            assert app_label == "bridge"
+            return db == {"journal": "default", "projection": "read"}[model_name]
+
+    use(**{name: database_settings(f"sqlite:///{tmp_path}/{name}") for name in ("default", "read")})
+    with override_settings(DATABASE_ROUTERS=[Router()]):
+        _migrate()
+        _migrate(database="read")
+    assert (_tables(), _tables("read")) == (JOURNAL_TABLES, PROJECTION_TABLES)
+
+
+@pytest.mark.servers
+def test_the_options_of_postgresql_reach_the_installer(request, use):
+    url = url_of(request, "psycopg")
+    role = f"{make_url(url).database} owner"
+    run_sql(url, f'CREATE ROLE "{role}"; CREATE SCHEMA shop AUTHORIZATION "{role}"')
+    options = {"options": "-c search_path=shop", "assume_role": role, "connect_timeout": 20}
+    use(default=database_settings(url, OPTIONS=options))
+    _migrate()
+    assert _append_and_read() == ["Placed"]
+    placed = "SELECT DISTINCT schemaname, tableowner FROM pg_tables WHERE tablename ^@ 'bridge'"
+    assert run_sql(url, placed) == [("shop", role)]

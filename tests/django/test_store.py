@@ -1,0 +1,340 @@
+"""Handlers that use Django's ORM commit with the offset, or not at all."""
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+from asgiref.sync import sync_to_async
+from django.db import DatabaseError, Error, IntegrityError, connection, transaction
+from structlog.testing import capture_logs
+
+from bridge.django import DjangoStore
+from bridge.django.testing import apply_events
+from bridge.errors import ConfigError, OperatorError
+from bridge.projections import Dispatcher, Event, Projection
+from bridge.projections.repairs import Repairs
+from bridge.projections.stores.base import HandlerMisuseError, opened
+from bridge.projections.stores.control import entity_of
+from bridge.testing import make_events
+from bridge.writer import Event as Written
+from tests.django.conftest import DATABASES
+from tests.django.models import Applied, Total
+from tests.django.settings import database_settings
+from tests.projections.handlers.test_handlers import ALL, BAD, new_record, project
+from tests.projections.stores.databases import run_sql, terminate
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.usefixtures("migrated")
+
+on_sqlite = pytest.mark.parametrize("url", DATABASES[:1], indirect=True)
+on_postgres = pytest.mark.parametrize("url", DATABASES[1:2], indirect=True)
+on_servers = pytest.mark.parametrize("url", DATABASES[1:], indirect=True)
+on_mysql = pytest.mark.parametrize("url", DATABASES[2:], indirect=True)
+
+TYPE = dict(new_record(1, 0).headers)["ce_type"].decode()
+
+
+def apply(event, _tx=None):
+    Applied.objects.create(number=event.sequence_nr)
+
+
+def applied():
+    return sorted(Applied.objects.values_list("number", flat=True))
+
+
+def sql(statement):
+    with connection.cursor() as cursor:
+        cursor.execute(statement)
+        return cursor.fetchone() if cursor.description else None
+
+
+def session_id():
+    function = "pg_backend_pid" if connection.vendor == "postgresql" else "CONNECTION_ID"
+    return sql(f"SELECT {function}()")[0]
+
+
+def then(action, *, once=False):
+    """Return a handler that does something more at one event, and the list of those calls."""
+    calls = []
+
+    def handler(event, _tx=None):
+        apply(event)
+        if event.sequence_nr == BAD:
+            calls.append(event)
+            if len(calls) == 1 or not once:
+                action()
+
+    return handler, calls
+
+
+def assert_stops(action, why):
+    with pytest.raises(OperatorError, match=rf"event 'anna'/{BAD} .*({why})"):
+        project(then(action)[0], DjangoStore())
+    assert applied() == ALL[: BAD - 1]
+    assert sql("SELECT next_offset FROM bridge_projection_offsets") == (BAD - 1,)
+    project(apply, DjangoStore())
+    assert applied() == ALL
+
+
+def test_the_orm_behaves_as_in_an_atomic_block(url):
+    Total.objects.create(name="all")
+    seen = []
+
+    def committed(number):
+        seen.append((number, run_sql(url, "SELECT count(*) FROM django_applied")[0][0]))
+        Total.objects.create(name=str(number))
+
+    def handler(event, tx):
+        assert tx is transaction.get_connection()
+        total = Total.objects.select_for_update().get(name__regex="^a")
+        total.events += 1
+        total.save()
+        with suppress(IntegrityError), transaction.atomic():
+            transaction.on_commit(lambda: seen.append("rolled back"))
+            apply(event)
+            Total.objects.create(name="all")
+        transaction.on_commit(lambda: committed(event.sequence_nr))
+        failing(event)
+
+    failing, _ = then(lambda: 1 / 0, once=True)
+    project(handler, DjangoStore())
+    assert applied() == ALL
+    assert Total.objects.get(name="all").events == len(ALL)
+    assert [number for number, _ in seen] == ALL
+    assert all(rows >= number for number, rows in seen)
+    assert Total.objects.count() == len(ALL) + 1
+    wait_until(lambda: "bridge-django" not in [thread.name for thread in threading.enumerate()])
+
+
+def _catch_an_error():
+    Total.objects.create(name="twice")
+    with suppress(IntegrityError):
+        Total.objects.create(name="twice")
+
+
+def _commit_in_sql():
+    with suppress(DatabaseError, HandlerMisuseError):
+        sql("COMMIT")
+
+
+MISTAKES = {
+    "raises": (lambda: 1 / 0, "ZeroDivisionError at test_store.py"),
+    "catches an error": (_catch_an_error, r"inside transaction.atomic\(\)"),
+    "set_rollback": (lambda: transaction.set_rollback(True), "set_rollback"),
+    "commits": (transaction.commit, "TransactionManagementError"),
+    "commits in SQL": (_commit_in_sql, "committed"),
+    "commits through the driver": (lambda: connection.connection.commit(), "committed"),  # noqa: PLW0108
+    "rolls back in SQL": (lambda: sql("ROLLBACK"), "rolled back"),
+    "closes": (lambda: connection.close(), "closed Django's connection"),  # noqa: PLW0108
+    "violates a foreign key": (
+        lambda: Applied.objects.create(number=0, total_id="none"),
+        "IntegrityError",
+    ),
+}
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_mistake_stops_at_its_event(mistake):
+    assert_stops(*MISTAKES[mistake])
+
+
+@on_mysql
+def test_truncate_is_refused_on_mysql():
+    assert_stops(lambda: sql("TRUNCATE django_applied"), "TRUNCATE")
+
+
+@on_sqlite
+def test_a_write_to_another_database_is_refused_until_the_commit(url, use, tmp_path):
+    other = database_settings(f"sqlite:///{tmp_path}/other.db")
+    use(default=database_settings(url), other=other)
+    with transaction.get_connection("other").schema_editor() as editor:
+        editor.create_model(Total)
+    others = Total.objects.using("other")
+
+    def write():
+        others.create(name=str(others.count()))
+
+    assert_stops(write, "wrote to database 'other'")
+    assert others.count() == 0
+    project(then(lambda: transaction.on_commit(write))[0], DjangoStore(), partitions=2)
+    assert others.count() == 1
+
+
+@on_sqlite
+def test_a_failed_on_commit_function_is_logged_and_repeats_no_event():
+    done = []
+
+    def handler(event, _tx):
+        apply(event)
+        transaction.on_commit(lambda: done.append(1 / (event.sequence_nr - BAD)))
+
+    with capture_logs() as logs:
+        project(handler, DjangoStore())
+    assert (applied(), len(done)) == (ALL, len(ALL) - 1)
+    assert [log["event"] for log in logs] == ["on_commit_failed"]
+
+
+@on_sqlite
+@pytest.mark.parametrize("takes_tx", [False, True])
+def test_a_dispatcher_runs_in_the_transaction(takes_tx):
+    handler, calls = then(lambda: 1 / 0, once=True)
+    dispatcher = Dispatcher()
+    dispatcher.on(TYPE)((lambda event, tx: handler(event, tx)) if takes_tx else handler)  # noqa: PLW0108
+    project(dispatcher, DjangoStore())
+    assert (applied(), len(calls)) == (ALL, 2)
+
+
+@on_sqlite
+@pytest.mark.parametrize("kind", ["dispatched", "returned"])
+def test_an_async_function_is_refused(kind):
+    async def write(event: Event):
+        await Applied.objects.acreate(number=event.sequence_nr)
+
+    dispatcher = Dispatcher()
+    dispatcher.on(TYPE)(write)
+    handler = dispatcher if kind == "dispatched" else lambda event, _tx: write(event)
+    with pytest.raises(OperatorError, match="write it as a plain function"):
+        project(handler, DjangoStore())
+    assert applied() == []
+
+
+def test_batches_dead_letters_and_a_reset():
+    broken, committed = [True], []
+
+    def batch(events, _tx):
+        Applied.objects.bulk_create(Applied(number=event.sequence_nr) for event in events)
+        transaction.on_commit(lambda: committed.extend(event.sequence_nr for event in events))
+        assert not broken or all(event.sequence_nr != BAD for event in events)
+
+    options = {"batch_handler": batch, "on_error": "dead_letter"}
+    project(None, DjangoStore(), **options)
+    assert applied() == committed == ALL[: BAD - 1]
+    broken.clear()
+    options["on_reset"] = lambda _tx: Applied.objects.all().delete()
+    projection = Projection("totals", ["orders"], store=DjangoStore(), **options)
+
+    async def repair(work):
+        async with opened(projection.store):
+            await work(Repairs(projection, "anna"))
+
+    async def retry(repairs):
+        (waiting,) = await repairs.control.waiting("totals")
+        await repairs.retry(entity_of(waiting.first.event))
+
+    asyncio.run(repair(retry))
+    assert applied() == committed == ALL
+    asyncio.run(repair(lambda repairs: repairs.reset({"orders": []}, {})))
+    assert applied() == []
+
+
+@on_servers
+@pytest.mark.parametrize("is_caught", [False, True])
+def test_a_lost_connection_uses_no_attempt(url, is_caught):
+    def lose():
+        terminate(url, session_id())
+        with suppress(*[DatabaseError] * is_caught), transaction.atomic():
+            sql("SELECT 1")
+        Applied.objects.count()
+
+    handler, calls = then(lose, once=True)
+    project(handler, DjangoStore(), attempts=1)
+    assert applied() == ALL
+    assert len(calls) == 2
+
+
+@on_servers
+def test_two_workers_lose_no_update_and_no_attempt():
+    Total.objects.create(name="all")
+    both_have_read, met = threading.Barrier(2, timeout=60), set()
+
+    def work(name):
+        def handler(_event, _tx):
+            total = Total.objects.get()
+            if name not in met:
+                met.add(name)
+                both_have_read.wait()
+            total.events += 1
+            total.save()
+
+        project(handler, DjangoStore(), attempts=1, name=name)
+
+    with ThreadPoolExecutor() as workers:
+        list(workers.map(work, ["one", "two"]))
+    assert Total.objects.get().events == 2 * len(ALL)
+
+
+@pytest.mark.extended
+def test_a_hung_handler_holds_no_lock_and_never_commits():
+    released, outcome = threading.Event(), []
+
+    def hang():
+        released.wait(120)
+        try:
+            Applied.objects.create(number=0)
+        except Error as e:
+            outcome.append(str(e))
+
+    handler, _ = then(hang, once=True)
+    try:
+        project(handler, DjangoStore(max_idle_s=600), timeout_s=1.5)
+        assert (applied(), outcome) == (ALL, [])
+    finally:
+        released.set()
+    assert "cancelled" in wait_until(lambda: outcome)[0]
+    assert applied() == ALL
+
+
+@pytest.mark.extended
+def test_a_statement_that_hangs_is_ended():
+    endless = {
+        "sqlite": "WITH r AS (SELECT 1 UNION ALL SELECT 1 FROM r) SELECT count(*) FROM r",
+        "postgresql": "SELECT pg_sleep(600)",
+        "mysql": "SELECT SLEEP(600)",
+    }[connection.vendor]
+    handler, _ = then(lambda: sql(endless), once=True)
+    project(handler, DjangoStore(), timeout_s=1.5)
+    assert applied() == ALL
+
+
+@on_postgres
+@pytest.mark.parametrize("options", [{"pool": {"min_size": 1}}, {"server_side_binding": True}])
+def test_the_options_of_postgresql_are_used(url, use, options):
+    use(default=database_settings(url, OPTIONS=options))
+    levels = set()
+    project(then(lambda: levels.update(sql("SHOW transaction_isolation")))[0], DjangoStore())
+    assert (applied(), levels) == (ALL, {"repeatable read"})
+    with transaction.atomic():
+        assert sql("SHOW transaction_isolation") == ("read committed",)
+
+
+@on_sqlite
+def test_an_unknown_database_is_named():
+    with pytest.raises(ConfigError, match=r"no database 'read'(.|\n)*choose one of default"):
+        DjangoStore("read")
+
+
+@on_sqlite
+@pytest.mark.parametrize("kind", ["plain", "dispatcher", "batch", "at least once", "async"])
+def test_apply_events_joins_the_transaction_of_a_test(kind):
+    handler, _ = then(lambda: 1 / 0)
+    dispatcher = Dispatcher()
+    dispatcher.on("Placed")(handler)
+    options = {
+        "plain": {"handler": handler},
+        "dispatcher": {"handler": dispatcher},
+        "batch": {"batch_handler": lambda events, _tx: [handler(event) for event in events]},
+        "at least once": {"handler": dispatcher, "delivery": "at_least_once"},
+        "async": {"handler": sync_to_async(handler), "delivery": "at_least_once"},
+    }[kind]
+    projection = Projection("totals", ["orders"], store=DjangoStore(), **options)
+    events = make_events("anna", *[Written(payload={}, type="Placed")] * len(ALL))
+    with transaction.atomic():
+        apply_events(projection, events[:2])
+        with pytest.raises(ZeroDivisionError):
+            apply_events(projection, events[2:])
+        assert applied() == ALL[:2]
+        transaction.set_rollback(True)
+    assert applied() == []
