@@ -10,6 +10,11 @@ from contextlib import closing
 from typing import Any
 
 from sqlalchemy import AsyncAdaptedQueuePool, create_engine
+from sqlalchemy.dialects import registry
+from sqlalchemy.dialects.mysql.mysqldb import MySQLDialect_mysqldb
+from sqlalchemy.dialects.mysql.pymysql import MySQLDialect_pymysql
+from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
+from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 from sqlalchemy.util import await_only
 
@@ -22,9 +27,38 @@ _RECYCLE_S = 3_600
 """MySQL closes a connection that has been idle for 8 hours."""
 
 
+class _Adapted:
+    is_async = True
+
+    def on_connect(self) -> None:
+        """Keep the session as Django has set it up, such as its REGEXP function in SQLite."""
+
+
+# SQLAlchemy wants `supports_statement_cache` in each class itself.
+class _Psycopg(_Adapted, PGDialect_psycopg):
+    supports_statement_cache = True
+
+
+class _Pymysql(_Adapted, MySQLDialect_pymysql):
+    supports_statement_cache = True
+
+
+class _Mysqldb(_Adapted, MySQLDialect_mysqldb):
+    supports_statement_cache = True
+
+
+class _Pysqlite(_Adapted, SQLiteDialect_pysqlite):
+    supports_statement_cache = True
+
+
+for _dialect in (_Psycopg, _Pymysql, _Mysqldb, _Pysqlite):
+    registry.register(f"{_dialect.name}.django_{_dialect.driver}", __name__, _dialect.__name__)
+
+
 def django_engine(alias: str) -> AsyncEngine:
     """Return an engine for a database of Django's settings. Raises ConfigError or SetupError."""
     connection = connection_of(alias)
+    url = dialect_url(connection)
 
     def connect() -> _Connection:
         thread = ConnectionThread(alias)
@@ -32,13 +66,12 @@ def django_engine(alias: str) -> AsyncEngine:
         return _Connection(thread)
 
     engine = create_engine(
-        dialect_url(connection),
+        f"{url.get_backend_name()}+django_{url.get_driver_name()}://",
         creator=connect,
         poolclass=AsyncAdaptedQueuePool,
         pool_recycle=_RECYCLE_S,
         **({"use_native_hstore": False} if connection.vendor == "postgresql" else {}),
     )
-    engine.dialect.is_async = True
     return AsyncEngine(engine)
 
 
@@ -77,9 +110,6 @@ class _Connection:
     def close(self) -> None:
         await_only(self.thread.close())
 
-    def create_function(self, *_: object, **__: object) -> None:
-        """Keep Django's REGEXP and FLOOR in SQLite, which SQLAlchemy would replace."""
-
 
 class _Cursor:
     """A DBAPI cursor that fetches all rows with their statement."""
@@ -106,6 +136,9 @@ class _Cursor:
 
     def close(self) -> None:
         self._rows.clear()
+
+    async def _async_soft_close(self) -> None:
+        """Serve SQLAlchemy, which calls this to release the driver's cursor. It is closed."""
 
     def _run(self, execute: Callable[[Any], object]) -> None:
         with closing(self._thread.driver.cursor()) as cursor:

@@ -16,12 +16,16 @@ def migrate_journal(connection: Any) -> None:
     """Create `bridge_events` as `bridge init` does."""
     if "bridge_events" in connection.introspection.table_names():
         return
-    if connection.vendor != "sqlite":
-        create_journal(server_url(connection))
-        return
-    with atomic(connection.alias), connection.cursor() as cursor:  # the database may be in memory
-        for statement in sqlite_statements():
-            cursor.execute(statement)
+    with connection.cursor() as cursor:
+        if connection.vendor == "sqlite":  # it may be in memory
+            with atomic(connection.alias):
+                for statement in sqlite_statements():
+                    cursor.execute(statement)
+        elif connection.vendor == "postgresql":
+            cursor.execute("SELECT current_schema()")
+            create_journal(server_url(connection), schema=cursor.fetchone()[0])
+        else:
+            create_journal(server_url(connection))
 
 
 def migrate_projection_tables(connection: Any) -> None:

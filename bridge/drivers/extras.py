@@ -10,7 +10,8 @@ __all__ = ["mysql_driver", "require_driver"]
 
 def mysql_driver() -> str:
     """Return SQLAlchemy's name of the MySQL driver to use: mysqlclient if it is installed."""
-    return "mysqldb" if find_spec("MySQLdb") else "pymysql"
+    found = find_spec("MySQLdb")  # after `install_as_MySQLdb` this finds PyMySQL
+    return "mysqldb" if found and found.name == "MySQLdb" else "pymysql"
 
 
 def require_driver(module: str, extra: str) -> None:
