@@ -7,6 +7,7 @@ from typing import Any
 import django
 import pymysql
 import pytest
+from asgiref.local import Local
 from django.conf import settings
 from django.core.management import call_command
 from django.db import connections
@@ -31,7 +32,8 @@ def _disconnect() -> None:
     for connection in connections.all(initialized_only=True):
         connection.close()
         getattr(connection, "close_pool", bool)()
-        del connections[connection.alias]
+    # Other threads have connection objects too, with the settings of an earlier test.
+    connections._connections = Local(thread_critical=True)
 
 
 @pytest.fixture

@@ -2,7 +2,6 @@
 
 import asyncio
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
@@ -10,6 +9,7 @@ from asgiref.sync import sync_to_async
 from django.db import DatabaseError, Error, IntegrityError, connection, transaction
 from structlog.testing import capture_logs
 
+from bridge.core.projection.offsets import PartitionKey
 from bridge.django import DjangoStore
 from bridge.django.testing import apply_events
 from bridge.errors import ConfigError, OperatorError
@@ -22,7 +22,7 @@ from bridge.writer import Event as Written
 from tests.django.conftest import DATABASES
 from tests.django.models import Applied, Total
 from tests.django.settings import database_settings
-from tests.projections.handlers.test_handlers import ALL, BAD, new_record, project
+from tests.projections.handlers.test_handlers import ALL, BAD, TOPIC, new_applier, new_record, project
 from tests.projections.stores.databases import run_sql, terminate
 from tests.waiting import wait_until
 
@@ -250,19 +250,25 @@ def test_two_workers_lose_no_update_and_no_attempt():
     Total.objects.create(name="all")
     both_have_read, met = threading.Barrier(2, timeout=60), set()
 
-    def work(name):
-        def handler(_event, _tx):
-            total = Total.objects.get()
-            if name not in met:
-                met.add(name)
-                both_have_read.wait()
-            total.events += 1
-            total.save()
+    def handler(event, _tx):
+        total = Total.objects.get()
+        if event.partition not in met:
+            met.add(event.partition)
+            both_have_read.wait()
+        total.events += 1
+        total.save()
 
-        project(handler, DjangoStore(), attempts=1, name=name)
+    async def work(partition):
+        async with DjangoStore() as store:
+            applier = new_applier(Projection("totals", ["orders"], handler, store, attempts=1))
+            key = PartitionKey("totals", TOPIC, partition)
+            while rest := ALL[(claim := await store.claim(key, "id", 0)).next_offset :]:
+                await applier.apply(claim, [new_record(n, partition) for n in rest])
 
-    with ThreadPoolExecutor() as workers:
-        list(workers.map(work, ["one", "two"]))
+    async def both():
+        await asyncio.gather(work(0), work(1))
+
+    asyncio.run(both())
     assert Total.objects.get().events == 2 * len(ALL)
 
 
