@@ -30,7 +30,7 @@ _RECYCLE_S = 3_600
 class _Adapted:
     is_async = True
 
-    def on_connect(self) -> None:
+    def on_connect(self) -> Any:
         """Keep the session as Django has set it up, such as its REGEXP function in SQLite."""
 
 

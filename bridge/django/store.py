@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, Final, cast
 
-import structlog
 from asgiref.sync import sync_to_async
 from django.db import (
     DEFAULT_DB_ALIAS,
@@ -22,6 +21,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from bridge.django.atomic import call_atomically
 from bridge.django.connection_thread import ConnectionThread
 from bridge.django.engine import django_engine, thread_of
+from bridge.logs import get_logger
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.hosting import thread_scope
 from bridge.projections.handlers.threads import call_on_thread
@@ -32,7 +32,7 @@ from bridge.projections.stores.sql import IsolationLevel, SqlStore
 
 __all__ = ["DjangoStore"]
 
-_log = structlog.get_logger("bridge.projection")
+_log = get_logger("bridge.projection")
 
 _ON_COMMIT: Final = "bridge_on_commit"
 _NOT_CONNECTED: Final = ("mysql 0", "mysql 1040", "mysql 2002", "mysql 2003")

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from functools import partial
+from typing import Any
 
 from asgiref.sync import async_to_sync
 from django.db.transaction import atomic
@@ -28,8 +29,9 @@ def apply_events(projection: Projection, events: Iterable[Event]) -> None:
             "test it with bridge.testing.ProjectionTester",
         )
     connection, function = connection_of(projection.store.using), projection.function
+    arguments: Iterable[Any] = events if projection.batch_handler is None else [list(events)]
     with atomic(connection.alias):
-        for argument in events if projection.batch_handler is None else [list(events)]:
+        for argument in arguments:
             if projection.delivery == "exactly_once":
                 call_atomically(connection, partial(function, argument))
             elif isinstance(function, Dispatcher):  # with a `tx` it stays on this thread

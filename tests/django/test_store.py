@@ -22,7 +22,14 @@ from bridge.writer import Event as Written
 from tests.django.conftest import DATABASES
 from tests.django.models import Applied, Total
 from tests.django.settings import database_settings
-from tests.projections.handlers.test_handlers import ALL, BAD, TOPIC, new_applier, new_record, project
+from tests.projections.handlers.test_handlers import (
+    ALL,
+    BAD,
+    TOPIC,
+    new_applier,
+    new_record,
+    project,
+)
 from tests.projections.stores.databases import run_sql, terminate
 from tests.waiting import wait_until
 

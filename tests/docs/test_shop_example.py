@@ -33,11 +33,11 @@ python manage.py makemigrations --check
 
 
 @pytest.fixture
-def run_readme(database_url, kafka, app, tmp_path, request):
-    """Return a function that runs an example's README, and returns its output and the expected."""
+def run_readme(database_url, kafka, app, tmp_path):
+    """Return a function that runs an example's README, for its real and its shown output."""
     port = reserve_port()
-    request.addfinalizer(port.release)
-    return partial(_run_readme, database_url, kafka, app, tmp_path, port)
+    yield partial(_run_readme, database_url, kafka, app, tmp_path, port)
+    port.release()
 
 
 def _run_readme(database_url, kafka, app, tmp_path, port, example, more):

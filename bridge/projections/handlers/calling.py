@@ -4,11 +4,14 @@ import asyncio
 import concurrent.futures
 import inspect
 from collections.abc import Callable
+from contextlib import nullcontext
+from functools import partial
 from typing import Any
 
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
 
 from bridge.envelope.inbound import Event
+from bridge.projections.handlers.hosting import PLAIN_ONLY, HandlerHost
 from bridge.projections.handlers.signatures import is_async, is_generator, is_kind
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
@@ -34,16 +37,18 @@ class HandlerCaller:
     def __init__(self, handler: _Handler, store: OffsetStore[Any]) -> None:
         self._handler = handler
         self._store = store
+        self._host = store if isinstance(store, HandlerHost) else None
         self._is_async = is_kind(handler, inspect.iscoroutinefunction)
         self._wraps_async = is_async(handler)
         self._returned_awaitable = False
 
     async def without_transaction(self, *arguments: object) -> None:
         """Apply an event for ``at_least_once``, or call a hook."""
-        if self._is_async:
-            await finish(self._handler(*arguments))
-        else:  # A blocking handler must not stop the consumer's heartbeats.
-            await finish(await call_on_thread(self._handler, *arguments))
+        async with self._host.outside_transaction() if self._host else nullcontext():
+            if self._is_async:
+                await finish(self._handler(*arguments))
+            else:  # A blocking handler must not stop the consumer's heartbeats.
+                await finish(await call_on_thread(self._handler, *arguments))
 
     async def in_transaction(self, event: Event, tx: Any) -> None:
         """Apply an event for ``exactly_once``.
@@ -51,6 +56,9 @@ class HandlerCaller:
         Raises:
             RepeatBatchError: once, when a plain function turns out to return an awaitable.
         """
+        if self._host is not None:
+            await self._host.call_in_transaction(tx, partial(self._handler, event))
+            return
         if self._wraps_async:
             await finish(self._handler(event, tx))
             return
@@ -98,6 +106,10 @@ class _ConnectionProxy:
 async def finish(result: object) -> None:
     """Await a handler's result, and the result of that, until nothing is left to do."""
     while result is not None:
+        is_pending = inspect.isawaitable(result) or isinstance(result, concurrent.futures.Future)
+        if is_pending and asyncio._get_running_loop() is None:  # on the thread of a HandlerHost
+            _abandon(result)
+            raise HandlerMisuseError(f"the handler is async: {PLAIN_ONLY}")
         if isinstance(result, concurrent.futures.Future):
             result = asyncio.wrap_future(result)
         if inspect.isawaitable(result):

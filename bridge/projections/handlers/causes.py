@@ -15,7 +15,15 @@ __all__ = ["cause_of"]
 
 _NEVER_THE_USERS = (f"{Path(bridge.__file__).parent}/", "<")
 _STANDARD_LIBRARY = f"{sysconfig.get_path('stdlib')}/"
-_DATABASE_LIBRARIES = ("aiosqlite", "asyncmy", "asyncpg", "greenlet", "psycopg", "sqlalchemy")
+_DATABASE_LIBRARIES = (
+    "aiosqlite",
+    "asyncmy",
+    "asyncpg",
+    "django",
+    "greenlet",
+    "psycopg",
+    "sqlalchemy",
+)
 _INSTALLED = ("site-packages", "dist-packages")
 
 

@@ -225,6 +225,8 @@ class ReadModelDatabase:
                     failure = e
                     if is_protocol_error(e):  # SQLAlchemy 2.0 would return it to the pool
                         await connection.invalidate()
+                    elif self.name == "sqlite":
+                        await connection.run_sync(_end_failed_commit)
                     raise
         except Exception as e:
             if failure is None or failure is e:
@@ -247,6 +249,12 @@ def _options() -> Iterator[None]:
             f"the driver of the read model does not take an option: {e}",
             "correct the URL's query parameters; they differ between drivers",
         ) from e
+
+
+def _end_failed_commit(connection: Connection) -> None:
+    """Roll back: SQLite keeps the transaction open, but SQLAlchemy considers it ended."""
+    if not (connection.closed or connection.invalidated or connection.in_transaction()):
+        connection.dialect.do_rollback(connection.connection)
 
 
 def _note_error(context: ExceptionContext) -> None:
