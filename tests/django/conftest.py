@@ -13,6 +13,7 @@ from django.core.management import call_command
 from django.db import connections
 
 from bridge.core.model.backoff import Backoff
+from bridge.drivers.extras import mysql_driver
 from tests.django import settings as project
 from tests.projections.stores.databases import url_of
 
@@ -42,7 +43,7 @@ def use(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., None]]:
 
     def use(**databases: dict[str, Any]) -> None:
         _disconnect()
-        if any(database["ENGINE"].endswith("mysql") for database in databases.values()):
+        if mysql_driver() == "pymysql":
             monkeypatch.setitem(sys.modules, "MySQLdb", pymysql)  # as install_as_MySQLdb does
         monkeypatch.setattr(connections, "settings", connections.configure_settings(databases))
 

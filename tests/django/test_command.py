@@ -37,6 +37,7 @@ def test_call_command_raises_for_an_exit_code(capsys):
     assert raised.value.returncode == 2
 
 
+@pytest.mark.slow
 def test_the_app_costs_nothing_at_start_and_a_store_needs_settings():
     program = """
 import sys, bridge.django.apps

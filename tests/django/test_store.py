@@ -7,7 +7,6 @@ from contextlib import suppress
 import pytest
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError, Error, IntegrityError, connection, transaction
-from structlog.testing import capture_logs
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.django import DjangoStore
@@ -31,6 +30,7 @@ from tests.projections.handlers.test_handlers import (
     project,
 )
 from tests.projections.stores.databases import run_sql, terminate
+from tests.tiers import slow
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.usefixtures("migrated")
@@ -171,17 +171,28 @@ def test_a_write_to_another_database_is_refused_until_the_commit(url, use, tmp_p
 
 
 @on_sqlite
-def test_a_failed_on_commit_function_is_logged_and_repeats_no_event():
+def test_a_failed_on_commit_function_is_logged_and_repeats_no_event(caplog):
     done = []
 
     def handler(event, _tx):
         apply(event)
         transaction.on_commit(lambda: done.append(1 / (event.sequence_nr - BAD)))
 
-    with capture_logs() as logs:
-        project(handler, DjangoStore())
+    project(handler, DjangoStore())
     assert (applied(), len(done)) == (ALL, len(ALL) - 1)
-    assert [log["event"] for log in logs] == ["on_commit_failed"]
+    assert "ZeroDivisionError at test_store.py" in caplog.text
+
+
+@on_sqlite
+def test_a_hung_on_commit_function_does_not_block_the_worker(caplog):
+    released = threading.Event()
+    handler, _ = then(lambda: transaction.on_commit(released.wait))
+    try:
+        project(handler, DjangoStore(max_idle_s=0.1))
+    finally:
+        released.set()
+    assert applied() == ALL
+    assert "not done after 0.1 s" in caplog.text
 
 
 @on_sqlite
@@ -238,6 +249,7 @@ def test_batches_dead_letters_and_a_reset():
 
 
 @on_servers
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_caught", [False, True])
 def test_a_lost_connection_uses_no_attempt(url, is_caught):
     def lose():
@@ -280,6 +292,7 @@ def test_two_workers_lose_no_update_and_no_attempt():
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("url", [DATABASES[1], *slow("sqlite", "mariadb")], indirect=True)
 def test_a_hung_handler_holds_no_lock_and_never_commits():
     released, outcome = threading.Event(), []
 
@@ -300,7 +313,7 @@ def test_a_hung_handler_holds_no_lock_and_never_commits():
     assert applied() == ALL
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_statement_that_hangs_is_ended():
     endless = {
         "sqlite": "WITH r AS (SELECT 1 UNION ALL SELECT 1 FROM r) SELECT count(*) FROM r",
