@@ -50,7 +50,7 @@ def test_the_read_model_is_the_fold_of_the_journal(migrated, kafka, app, tmp_pat
                 assert [worker.poll() for worker in workers] == [None] * 3, bridge.log.read_text()
                 return Total.objects.filter(name="all", events__gte=events).exists()
 
-            wait_until(reached, 180, f"{events} events are applied")
+            wait_until(reached, 60, f"{events} events are applied")
 
         workers = [start() for _ in range(3)]
         for kill in range(_KILLS):
