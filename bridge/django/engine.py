@@ -96,7 +96,7 @@ class _Connection:
         setattr(self._conn, name, value)
 
     def __delattr__(self, name: str) -> None:
-        delattr(self._conn, name)
+        del vars(self._conn)[name]  # mysqlclient refuses `delattr`
 
     def cursor(self) -> "_Cursor":
         return _Cursor(self.thread)
