@@ -86,6 +86,7 @@ nav:
       - handlers.md
       - modelling.md
       - read-models.md
+      - django.md
   - Operations:
       - operations/deploy.md
       - operations/secure.md
@@ -114,6 +115,7 @@ nav:
       - api/bridge.errors.md
       - api/bridge.config.md
       - api/bridge.alembic.md
+      - api/bridge.django.md
   - Development:
       - development/README.md
       - development/internals.md

@@ -37,9 +37,9 @@ def main() -> None:
     """Publish a backlog, apply parts of it with pairs of settings in turn, and print ratios."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.workers", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=5, help="of each measurement")
+    parser.add_argument("--seconds", type=float, default=3, help="of each measurement")
     options = parser.parse_args()
-    configure_logging("warning")
+    configure_logging("error")
     with (
         tempfile.TemporaryDirectory() as folder,
         open_setting(Path(folder)) as setting,
@@ -55,7 +55,7 @@ def main() -> None:
             run_sql(url, "CREATE TABLE totals (id integer PRIMARY KEY, n bigint NOT NULL)")
             ids = ", ".join(f"({n}, 0)" for n in range(_SHARED_ROWS * _WORKERS))
             run_sql(url, f"INSERT INTO totals VALUES {ids}")
-            for rows in ("own", "shared", "one"):
+            for rows in ("own", "shared"):
                 rate = partial(_isolated_rate, config, options.seconds, url, rows)
                 label = f"{name}, {rows} rows: default / READ COMMITTED"
                 _compare(
@@ -89,7 +89,7 @@ def _isolated_rate(config: Config, seconds: float, url: str, rows: str, level: A
 
     async def handler(worker: int, event: Event, tx: AsyncConnection) -> None:
         at_work[worker] = event.partition
-        row = 0 if rows == "one" else zlib.crc32(event.persistence_id.encode()) % _SHARED_ROWS
+        row = zlib.crc32(event.persistence_id.encode()) % _SHARED_ROWS
         key = {"id": row + (event.partition * _SHARED_ROWS if rows == "own" else 0)}
         found = await tx.scalar(_READ, key)
         await asyncio.sleep(0.002)  # as for a database across a network

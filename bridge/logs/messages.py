@@ -97,6 +97,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "stores_differ": "Workers of this projection use different databases.",
     "prepared_batch_rolled_back": "A batch that a crash of MariaDB left prepared was rolled back.",
     "event_failed": "An event could not be applied.",
+    "on_commit_failed": "A function of Django's `on_commit` has failed; its events stay applied.",
     "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
     # Commands

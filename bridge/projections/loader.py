@@ -31,6 +31,13 @@ def load_projection(target: str) -> Projection:
             f"module {module_name!r} cannot be imported: there is no {e.name!r}",
             "run the command in the module's directory, or install the module",
         ) from e
+    except Exception as e:
+        if type(e).__module__ != "django.core.exceptions":
+            raise
+        raise ConfigError(
+            f"module {module_name!r} cannot be imported: Django: {e}",
+            "to have Django set up, run the command as `python manage.py bridge …`",
+        ) from e
     found = getattr(module, name, None)
     if not isinstance(found, Projection):
         raise ConfigError(

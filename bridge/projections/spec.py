@@ -9,8 +9,9 @@ from typing import Any, Final, Literal, TypeAlias, cast
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.projections.handlers.dispatch import Dispatcher
+from bridge.projections.handlers.hosting import PLAIN_ONLY, HandlerHost
 from bridge.projections.handlers.sessions import session_class_of
-from bridge.projections.handlers.signatures import is_generator
+from bridge.projections.handlers.signatures import is_async, is_generator
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.stores.memory import MemoryStore
 
@@ -93,8 +94,14 @@ class ProjectionSpec:
             self.delivery == "exactly_once" and session_class_of(self.function, 1),
             self.on_reset and session_class_of(self.on_reset, 0),
         ]
-        if any(sessions) and isinstance(self.store, MemoryStore):
-            raise ConfigError(f"{where}: a MemoryStore has no ORM session", "use a SqlStore")
+        if any(sessions) and isinstance(self.store, MemoryStore | HandlerHost):
+            kind = type(self.store).__name__
+            raise ConfigError(f"{where}: a {kind} has no ORM session", "use a SqlStore")
+        handler = self.function if self.delivery == "exactly_once" else None
+        for name, function in (("the handler", handler), ("on_reset", self.on_reset)):
+            is_own = function and not isinstance(inspect.unwrap(function), Dispatcher)
+            if function and is_own and is_async(function) and isinstance(self.store, HandlerHost):
+                raise ConfigError(f"{where}: {name} is async", PLAIN_ONLY)
 
     @property
     def function(self) -> Callable[..., Any]:

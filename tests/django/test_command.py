@@ -45,3 +45,10 @@ assert "sqlalchemy" not in sys.modules
 bridge.django.DjangoStore()
 """
     assert "run the command as `python manage.py bridge" in _python("-c", program).stderr
+
+
+@pytest.mark.slow
+def test_bridge_without_manage_py_names_it():
+    ended = _python("-m", "bridge", "projection", "dlq", "list", "tests.django.fold:totals")
+    assert ended.returncode == ConfigError("").exit_code
+    assert "run the command as `python manage.py bridge" in ended.stderr

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 from asgiref.sync import sync_to_async
-from django.db import DatabaseError, Error, IntegrityError, connection, transaction
+from django.db import DatabaseError, Error, IntegrityError, connection, connections, transaction
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.django import DjangoStore
@@ -364,3 +364,36 @@ def test_apply_events_joins_the_transaction_of_a_test(kind):
         assert applied() == ALL[:2]
         transaction.set_rollback(True)
     assert applied() == []
+
+
+@on_sqlite
+@pytest.mark.parametrize("role", ["handler", "on_reset"])
+def test_a_projection_with_an_async_function_cannot_be_defined(role):
+    async def write(*_):
+        await Applied.objects.acreate(number=0)
+
+    with pytest.raises(ConfigError, match=rf"{role} is async(.|\n)*plain function"):
+        Projection("totals", ["orders"], store=DjangoStore(), **{"handler": apply, role: write})
+
+
+@on_servers
+@pytest.mark.sampled
+@pytest.mark.parametrize("kind", ["plain", "dispatcher", "async"])
+def test_at_least_once_replaces_a_lost_connection(url, use, kind):
+    use(default=database_settings(url, CONN_MAX_AGE=None))
+    sessions = []
+
+    def handler(event):
+        apply(event)
+        sessions.append(session_id())
+        if event.sequence_nr == BAD:
+            terminate(url, sessions[-1])
+        if event.sequence_nr == ALL[-1]:
+            connections.close_all()
+
+    dispatcher = Dispatcher()
+    dispatcher.on(TYPE)(handler)
+    chosen = {"plain": handler, "dispatcher": dispatcher, "async": sync_to_async(handler)}[kind]
+    project(chosen, DjangoStore(), delivery="at_least_once", attempts=1)
+    assert applied() == ALL
+    assert len(set(sessions)) == 2

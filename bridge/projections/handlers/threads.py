@@ -14,6 +14,8 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import TypeAlias
 
+from bridge.projections.handlers.hosting import thread_scope
+
 __all__ = ["call_on_thread"]
 
 _Calls: TypeAlias = SimpleQueue[tuple[Callable[[], object], Future[object]]]
@@ -33,8 +35,13 @@ async def call_on_thread(function: Callable[..., object], *arguments: object) ->
         Thread(target=_serve, args=[calls], name="bridge-handler", daemon=True).start()
     outcome: Future[object] = Future()
     outcome.set_running_or_notify_cancel()
-    calls.put((partial(copy_context().run, function, *arguments), outcome))
+    calls.put((partial(copy_context().run, _in_scope, function, *arguments), outcome))
     return await asyncio.wrap_future(outcome)
+
+
+def _in_scope(function: Callable[..., object], *arguments: object) -> object:
+    with thread_scope.get()():
+        return function(*arguments)
 
 
 def _serve(calls: _Calls) -> None:
