@@ -1,7 +1,6 @@
 """Deliver events to a projection's handler, one by one or as a batch."""
 
 import asyncio
-import math
 from collections.abc import Callable, Sequence
 from heapq import heappop, heappush
 from typing import Any
@@ -9,20 +8,11 @@ from typing import Any
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers.calling import HandlerCaller, RepeatBatchError
 from bridge.projections.handlers.sessions import is_failed_flush, with_session
+from bridge.projections.handlers.time_limit import CallTimer
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import GuardedStore, HandlerMisuseError
+from bridge.projections.stores.base import GuardedStore
 
-__all__ = [
-    "BatchInterruptedError",
-    "Deliverer",
-    "HandlerFailedError",
-    "HandlerTimeoutError",
-    "slow_s",
-]
-
-
-class HandlerTimeoutError(HandlerMisuseError, TimeoutError):
-    """A call of the handler was cancelled after `timeout_s`. Its context shows where it hung."""
+__all__ = ["BatchInterruptedError", "Deliverer", "HandlerFailedError"]
 
 
 class HandlerFailedError(Exception):
@@ -52,9 +42,6 @@ class Deliverer:
     Args:
         on_reset: called instead of the projection's handler, by `call_with_transaction`.
         on_slow: gets the first event of a call that has run for `slow_s`.
-
-    Attributes:
-        current: the first event of the latest call, while it runs.
     """
 
     def __init__(
@@ -65,8 +52,7 @@ class Deliverer:
     ) -> None:
         store = projection.store
         self._timeout_s = None if on_reset else projection.timeout_s
-        self.current: Event | None = None
-        self._slow_s = slow_s(projection)
+        self._latest: CallTimer | None = None
         self._on_slow = on_slow
         self._concurrency = projection.concurrency
         self._in_batches = projection.batch_handler is not None
@@ -79,6 +65,11 @@ class Deliverer:
             function = projection.function
         self._caller = HandlerCaller(function, store)
         self._guarded = store if isinstance(store, GuardedStore) else None
+
+    @property
+    def current(self) -> Event | None:
+        """The first event of the call that began last, while it runs."""
+        return self._latest.event if self._latest else None
 
     async def deliver(
         self, events: Sequence[Event], tx: Any, must_stop: Callable[[], bool] = bool
@@ -96,17 +87,20 @@ class Deliverer:
         """
         if self._concurrency > 1 and len(events) > 1:
             await self._deliver_concurrently(events, must_stop)
-        elif not self._in_batches:
-            for index, event in enumerate(events):
-                if index and must_stop():
-                    raise BatchInterruptedError(index)
-                await self._call(event, tx, index)
-        elif events:
-            await self._call(list(events), tx, None if len(events) > 1 else 0)
+            return
+        with self._limit() as limit:
+            if not self._in_batches:
+                for index, event in enumerate(events):
+                    if index and must_stop():
+                        raise BatchInterruptedError(index)
+                    await self._call(event, tx, index, limit)
+            elif events:
+                await self._call(list(events), tx, None if len(events) > 1 else 0, limit)
 
     async def call_with_transaction(self, tx: Any) -> None:
         """Call `on_reset`. Raises HandlerFailedError or RepeatBatchError."""
-        await self._call(None, tx, None)
+        with self._limit() as limit:
+            await self._call(None, tx, None, limit)
 
     async def _deliver_concurrently(
         self, events: Sequence[Event], must_stop: Callable[[], bool]
@@ -124,12 +118,16 @@ class Deliverer:
         ends: dict[int, Exception] = {}
 
         async def work() -> None:
+            with self._limit() as limit:
+                await work_within(limit)
+
+        async def work_within(limit: CallTimer) -> None:
             while ready and not (ends and ready[0] > min(ends)):
                 index = heappop(ready)
                 try:
                     if index and must_stop():
                         raise BatchInterruptedError(index)
-                    await self._call(events[index], None, index)
+                    await self._call(events[index], None, index, limit)
                 except (BatchInterruptedError, HandlerFailedError) as e:
                     ends[index] = e
                 else:
@@ -143,61 +141,31 @@ class Deliverer:
         if ends:
             raise ends[min(ends)]
 
-    async def _call_in_time(self, argument: Any, tx: Any) -> None:
-        caller, limit_s = self._caller, self._timeout_s
-        if self._in_transaction:
-            call = caller.in_transaction(argument, tx)
-        else:
-            call = caller.without_transaction(argument)
-        if limit_s is None:
-            return await call
-        loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
-        began_s = loop.time()
-        self.current = event = argument[0] if self._in_batches else argument
+    def _limit(self) -> CallTimer:
+        return CallTimer(self._timeout_s, self._on_slow)
 
-        def is_slow() -> None:
-            limit.reschedule(began_s + limit_s)
-            self._on_slow(event)
-
-        timer = loop.call_at(began_s + self._slow_s, is_slow)
+    async def _call(self, argument: Any, tx: Any, index: int | None, limit: CallTimer) -> None:
+        guarded = self._guarded if self._in_transaction else None
+        self._latest = limit
+        limit.begin(argument[0] if argument and self._in_batches else argument)
         try:
-            async with limit:
-                await call
-        except Exception:
-            if not limit.expired():
-                raise
-            # Not raised from it: a connection that the cancellation has ended is no outage.
-            raise HandlerTimeoutError(  # noqa: B904
-                f"the handler did not return within {limit_s:g} s; shorten it, or raise timeout_s"
-            )
-        finally:
-            timer.cancel()
-            self.current = None
-
-    async def _call(self, argument: Any, tx: Any, index: int | None) -> None:
-        try:
-            if not self._in_transaction:
-                await self._call_in_time(argument, tx)
-                return
             try:
-                await self._call_in_time(argument, tx)
-            except HandlerTimeoutError:
+                if self._in_transaction:
+                    await self._caller.in_transaction(argument, tx)
+                else:
+                    await self._caller.without_transaction(argument)
+            except BaseException as e:
+                limit.end(failed=True)
+                if guarded is not None and isinstance(e, Exception) and not is_failed_flush(e):
+                    await guarded.after_handler(tx, failed=True)
                 raise
-            except Exception as e:
-                if self._guarded is not None and not is_failed_flush(e):
-                    await self._guarded.after_handler(tx, failed=True)
-                raise
-            if self._guarded is not None:
-                await self._guarded.after_handler(tx, failed=False)
+            limit.end(failed=False)
+            if guarded is not None:
+                await guarded.after_handler(tx, failed=False)
         except BaseException as e:
             if _propagates(e):
                 raise
             raise HandlerFailedError(index, e) from e
-
-
-def slow_s(projection: ProjectionSpec) -> float:
-    """Return after how long a call of the handler makes the projection unready."""
-    return (projection.timeout_s or math.inf) / 10
 
 
 def _as_handler(on_reset: Callable[[Any], object]) -> Callable[[None, Any], object]:

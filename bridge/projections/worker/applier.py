@@ -17,8 +17,8 @@ from bridge.projections.handlers.delivery import (
     BatchInterruptedError,
     Deliverer,
     HandlerFailedError,
-    slow_s,
 )
+from bridge.projections.handlers.time_limit import slow_s
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import (
     ClaimLostError,
@@ -85,6 +85,7 @@ class Applier:
         before_drop: Callable[[InboundRecord], None] = lambda _: None,
         is_releasing: Callable[[], bool] = bool,
     ) -> None:
+        self._slow_s = slow_s(projection.timeout_s)
         self._slow: BridgeError | None = None
         self._observer = observer or WorkerObserver()
         self.fetch_records = projection.batch_max_records
@@ -114,7 +115,7 @@ class Applier:
     def blocking_call(self, blocked_s: float) -> BridgeError | None:
         """Blame a call of the handler if the event loop is blocked too long; for any thread."""
         event = self._deliverer.current
-        return self._too_slow(event) if event and blocked_s > slow_s(self._projection) else None
+        return self._too_slow(event) if event and blocked_s > self._slow_s else None
 
     def forget_errors(self) -> None:
         """Call this when partitions may have gone to other workers."""
@@ -183,7 +184,7 @@ class Applier:
     def _too_slow(self, event: Event) -> UnavailableError:
         return UnavailableError(
             f"handler: applying event {shortened(event.persistence_id)!r}/{event.sequence_nr} "
-            f"takes longer than {slow_s(self._projection):g} s",
+            f"takes longer than {self._slow_s:g} s",
             "give its calls time-outs, or raise timeout_s if this is expected",
             code="handler-unavailable",
         )

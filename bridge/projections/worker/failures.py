@@ -17,7 +17,7 @@ from bridge.errors import BridgeError, OperatorError, UnavailableError, shortene
 from bridge.logs import get_logger
 from bridge.projections.handlers.calling import HandlerCaller
 from bridge.projections.handlers.causes import cause_of
-from bridge.projections.handlers.delivery import HandlerTimeoutError
+from bridge.projections.handlers.time_limit import HandlerTimeoutError
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import is_conflict, is_duplicate, is_outage, is_transient
 from bridge.projections.stores.control import PartitionFailure, control_of

@@ -3,6 +3,7 @@
 import asyncio
 import random
 import threading
+import time
 from collections import Counter
 from contextlib import suppress
 
@@ -10,8 +11,10 @@ import pytest
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey
+from bridge.envelope.inbound import decode
 from bridge.errors import ConfigError, OperatorError
 from bridge.projections import MemoryStore, OutageError, Projection, SqlStore
+from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.base import opened
 from tests.contracts.store_control import START, TAGS
@@ -74,6 +77,33 @@ def test_a_hung_handler_fails_its_event(model, where, monkeypatch):
     assert model.applied() == ALL[: BAD - 1]
     project(apply, SqlStore(model.url))
     assert model.applied() == ALL
+
+
+def test_the_limit_is_for_each_call():
+    """Calls are counted by the loop's clock, which this handler advances."""
+    ahead_s, seen = [0.0], []
+
+    async def handler(event):
+        loop = asyncio.get_running_loop()
+        loop.time = lambda: time.monotonic() + ahead_s[0]
+        for _ in range(4 if event.sequence_nr < 20 else 20):
+            ahead_s[0] += 100
+            await asyncio.sleep(0.001)
+        seen.append(event.sequence_nr)
+
+    options = {"timeout_s": 1_000, "attempts": 1}
+    projection = Projection(
+        "totals", ["orders"], handler, MemoryStore(), "at_least_once", **options
+    )
+
+    async def deliver():
+        events = [decode(new_record(number, 0), "orders") for number in range(1, 22)]
+        await Deliverer(projection).deliver(events, None)
+
+    with pytest.raises(HandlerFailedError) as failed:
+        asyncio.run(deliver())
+    assert isinstance(failed.value.error, TimeoutError)
+    assert seen == list(range(1, 20))
 
 
 def test_a_hung_thread_is_left_behind():

@@ -1,0 +1,88 @@
+"""Limit the time of each of a task's calls of a handler."""
+
+import asyncio
+import math
+from collections.abc import Callable
+from typing import Self
+
+from bridge.envelope.inbound import Event
+from bridge.projections.stores.base import HandlerMisuseError
+
+__all__ = ["CallTimer", "HandlerTimeoutError", "slow_s"]
+
+
+class HandlerTimeoutError(HandlerMisuseError, TimeoutError):
+    """A call of the handler was cancelled after `timeout_s`. Its context shows where it hung."""
+
+
+def slow_s(timeout_s: float | None) -> float:
+    """Return after how long a call of the handler makes the projection unready."""
+    return (timeout_s or math.inf) / 10
+
+
+class CallTimer:
+    """Watches the calls in a block with one timer, because one for each would cost much CPU.
+
+    Args:
+        on_slow: gets the event of a call that has run for `slow_s`.
+
+    Attributes:
+        event: the first event of the call that is running.
+    """
+
+    def __init__(self, timeout_s: float | None, on_slow: Callable[[Event], None]) -> None:
+        self.event: Event | None = None
+        self._timeout_s = timeout_s
+        self._on_slow = on_slow
+        self._loop = asyncio.get_running_loop()
+        self._task = asyncio.current_task()
+        self._timer: asyncio.TimerHandle | None = None
+        self._calls = 0
+        self._began_s = 0.0
+        self._is_slow = self._has_cancelled = False
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def begin(self, event: Event | None) -> None:
+        """Start the clock of a call."""
+        self.event, self._began_s, self._calls = event, self._loop.time(), self._calls + 1
+        if self._timer is None and self._timeout_s is not None:
+            self._watch()
+
+    def end(self, *, failed: bool) -> None:
+        """Stop the clock. Raises HandlerTimeoutError if the call has failed by running out."""
+        self.event = None
+        if self._is_slow and self._timer is not None:  # it is set too late for the next call
+            self._timer.cancel()
+            self._timer = None
+        self._is_slow = False
+        if self._has_cancelled and self._task is not None:
+            self._has_cancelled = False
+            if self._task.uncancel() == 0 and failed:
+                raise HandlerTimeoutError(
+                    f"the handler did not return within {self._timeout_s:g} s; shorten it, or "
+                    "raise timeout_s"
+                )
+
+    def _watch(self) -> None:
+        at_s = self._began_s + slow_s(self._timeout_s)
+        self._timer = self._loop.call_at(at_s, self._check, self._calls)
+
+    def _check(self, call: int) -> None:
+        self._timer = None
+        if self.event is None or self._timeout_s is None or self._task is None:
+            return
+        if call != self._calls:
+            self._watch()
+        elif self._is_slow:
+            self._has_cancelled = True
+            self._task.cancel()
+        else:
+            self._is_slow = True
+            self._timer = self._loop.call_at(self._began_s + self._timeout_s, self._check, call)
+            self._on_slow(self.event)
