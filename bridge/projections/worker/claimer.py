@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
-from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership, StoredOffset
@@ -26,15 +25,10 @@ _NO_TOPICS = {("start:now", 0): PartitionStart("", 0)}
 _FROM_JOURNAL = "rebuild the read model with `bridge projection reset --from-journal`"
 
 
-class _Logs(LogInspector, Protocol):
-    def stable_ends(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, int]:
-        """Return the last stable offset of each partition."""
-
-
 class PartitionClaimer:
     """Claims partitions for one projection and validates their stored offsets."""
 
-    def __init__(self, projection: ProjectionSpec, topics: TopicAdmin, logs: _Logs) -> None:
+    def __init__(self, projection: ProjectionSpec, topics: TopicAdmin, logs: LogInspector) -> None:
         self._projection = projection
         self._store = projection.store
         self._topics = topics

@@ -31,6 +31,9 @@ class LogInspector(Protocol):
     def ranges(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, LogRange]:
         """Return the log start offset and high watermark of each partition."""
 
+    def stable_ends(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, int]:
+        """Return the last stable offset of each partition."""
+
     def leader_epochs(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
         """Return the leader epoch of each partition."""
 
