@@ -68,8 +68,8 @@ class StoreLink:
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AbstractAsyncContextManager[Any]:
         def check(rows: Rows) -> None:
-            self._oracle.commit(rows)
             self._oracle.advance((claim.key.topic, claim.key.partition), seen)
+            self._oracle.commit(rows)
 
         return self._transaction(self._store.advance(claim, to, seen), check)
 

@@ -26,11 +26,14 @@ class ReadModelOracle:
         self._require = require
         self.unapplied: set[tuple[str, int]] = set()
         self._published: dict[tuple[str, str], tuple[int, ...]] = defaultdict(tuple)
+        self._expected = self._published.copy()
+        self._passed_events: Counter[tuple[str, str]] = Counter()
         self._passed: dict[tuple[str, int], int] = {}
 
     def publish(self, topic: str, entity: str, number: int) -> None:
         """Record an event in the topic that the projection takes it from."""
         self._published[topic, entity] += (number,)
+        self._expected[topic, entity] += (number,)
         self.unapplied.add((entity, number))
 
     def advance(self, place: tuple[str, int], events: Iterable[IncomingEvent]) -> None:
@@ -39,15 +42,23 @@ class ReadModelOracle:
             after = event.offset > self._passed.get(place, -1)
             self._require(after, f"offset {event.offset} of {place} was passed after a later one")
             self._passed[place] = event.offset
+            self._passed_events[place[0], event.key.entity.decode()] += 1
 
     def commit(self, rows: Rows) -> None:
-        """Check that each entity has got the first of its events, once each and in order."""
+        """Check that each entity has got the first of its events, once each and in order.
+
+        That is the topic's order. Events that were passed but not applied are dead letters, among
+        which a late one takes the place of its sequence number.
+        """
         lacking: set[tuple[str, int]] = set()
         for key in [*self._published, *rows.keys() - self._published.keys()]:
-            applied, published = rows.get(key, ()), self._published.get(key, ())
+            applied, published = rows.get(key, ()), self._expected.get(key, ())
             if applied != published[: len(applied)]:
                 self._require(False, f"{key} has applied {applied} of {published}")
             lacking.update((key[1], number) for number in published[len(applied) :])
+            if (passed := self._passed_events[key]) > len(applied):
+                waiting = sorted(published[len(applied) : passed])
+                self._expected[key] = (*applied, *waiting, *published[passed:])
         self._require(lacking <= self.unapplied, "a commit has undone applied events")
         self._counts["events_applied"] += len(self.unapplied - lacking)
         self.unapplied = lacking
@@ -56,4 +67,6 @@ class ReadModelOracle:
         """Check that a reset has emptied the read model, and expect every event again."""
         self._require(not rows, f"{rows} has survived a reset")
         self._passed.clear()
+        self._passed_events.clear()
+        self._expected = self._published.copy()
         self.unapplied = {(key[1], n) for key, numbers in self._published.items() for n in numbers}
