@@ -101,7 +101,9 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
         file = item.nodeid.partition("::")[0]
         dear = (name for name in _DEAR_SERVERS if name in item.fixturenames)
         group = next(dear, "clusters" if file.startswith(_CLUSTER_TESTS) else file)
-        item.add_marker(pytest.mark.xdist_group(group))
+        is_mutation = file.startswith("tests/simulation/") and item.get_closest_marker("extended")
+        if not is_mutation:  # these share nothing, and together keep a core busy for minutes
+            item.add_marker(pytest.mark.xdist_group(group))
 
 
 def pytest_collection_finish() -> None:

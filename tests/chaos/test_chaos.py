@@ -12,6 +12,7 @@ from tests.chaos.running import run
 _EACH_KIND_OF_PROCESS = ("planned hand-over", "relay crash", "broker loss", "database crash")
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(420)
 @pytest.mark.servers
 def test_relay_broker_and_database_faults_lose_and_duplicate_nothing(tmp_path: Path) -> None:

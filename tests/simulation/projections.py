@@ -26,6 +26,13 @@ from tests.simulation.repairing import RepairProcess
 __all__ = ["ProjectionProcess", "Projections"]
 
 
+class _UnisolatedStore(MemoryStore):
+    """As at READ COMMITTED: a conflict would hide many a fault of the fence."""
+
+    def _require_unchanged(self, *_: object) -> None:
+        pass
+
+
 class ProjectionProcess(SimProcess):
     """One run of a projection worker."""
 
@@ -81,7 +88,7 @@ class Projections:
         self._network = network
         self._places = places(partitions)
         self._counts = counts
-        self.store = MemoryStore()
+        self.store = _UnisolatedStore()
         self._started = 0
         names = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
         self._subscription = Subscription(SUBSCRIBED, {"orders": names})

@@ -143,8 +143,9 @@ def test_deliberate_faults_are_found(mutation: Mutation) -> None:
     with mutation.apply():
         failure = next(filter(None, (run_plan(plan).failure for plan in plans)), None)
     assert failure, f"not found within {mutation.within} seeds"
-    # A mutation that no longer fits the code crashes the run, which proves nothing.
-    assert not re.search("AttributeError|NameError|TypeError", failure), failure
+    # A mutation that no longer fits the code crashes the run, which proves nothing. Nor does
+    # pytest's time-out, which a run reports as its failure.
+    assert not re.search("AttributeError|NameError|TypeError|pytest-timeout", failure), failure
 
 
 def test_a_seed_decides_everything_whatever_the_process() -> None:

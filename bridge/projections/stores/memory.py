@@ -217,17 +217,18 @@ class MemoryStore:
     def _write(self, before: Mapping[Any, Any], after: Mapping[Any, Any]) -> None:
         deleted = before.keys() - after.keys()
         changed = {k: v for k, v in after.items() if k not in before or _differs(before[k], v)}
-        if any(
-            self.rows.get(k, _ABSENT) is not before.get(k, _ABSENT) for k in {*deleted, *changed}
-        ):
+        self._require_unchanged(before, {*deleted, *changed})
+        for key in deleted:
+            del self.rows[key]
+        self.rows.update(changed)
+
+    def _require_unchanged(self, before: Mapping[Any, Any], keys: Iterable[Any]) -> None:
+        if any(self.rows.get(key, _ABSENT) is not before.get(key, _ABSENT) for key in keys):
             raise ConflictError(
                 "read model: another transaction has changed the same key",
                 "repeat this one",
                 code="database-unavailable",
             )
-        for key in deleted:
-            del self.rows[key]
-        self.rows.update(changed)
 
     def _remember(self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]) -> None:
         projection, topic, partition = claim.key
