@@ -3,7 +3,7 @@ ARG BASE=python:3.11-slim-bookworm
 
 FROM ${BASE} AS build
 # Database drivers to include; see [project.optional-dependencies] in pyproject.toml.
-ARG EXTRAS=avro,postgres,mysql,cassandra,mongodb,dynamodb,s3,msk
+ARG EXTRAS=avro,postgres,mysql,cassandra,django,mongodb,dynamodb,s3,msk
 WORKDIR /src
 COPY pyproject.toml constraints.txt README.md LICENSE ./
 COPY schemas schemas
