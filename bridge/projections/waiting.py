@@ -98,15 +98,19 @@ async def _poll(query: _Query, store: Any) -> bool:
     """Run a query on a `SqlStore` or its copy, in the event loop that has the connections."""
     here, home = asyncio.get_running_loop(), store.event_loop
     background = _backgrounds[-1]
-    if home is not here and (copy := background.copy_of(store)):
+    copy = background.copy_of(store)
+    if copy and home is not here:
         return await _run_in(background.loop(), copy.run(query))
 
     async def run() -> bool:
         async with opened(store):
             return await query(store)
 
-    # SQLite in memory has no copy, so its callers meet in one loop.
-    return await _run_in(home or background.loop(), run())
+    if copy:
+        return await run()
+    # SQLite in memory has no copy, so its callers meet in one loop. Cancelling a statement would
+    # close its only connection, and so delete the database.
+    return await asyncio.shield(_run_in(home or background.loop(), run()))
 
 
 async def _run_in(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, bool]) -> bool:

@@ -106,6 +106,22 @@ def test_threads_wait_on_sqlite_in_memory():
     asyncio.run(main())
 
 
+def test_a_time_out_during_a_query_keeps_sqlite_in_memory():
+    async def main():
+        engine = create_async_engine("sqlite+aiosqlite://")
+        async with SqlStore(engine) as store:
+            await apply(store, 1)
+            waiter = asyncio.create_task(projection_of(store).wait_for("anna", 2, None))
+            cancel = lambda *_: waiter.cancel()  # noqa: E731
+            event.listen(engine.sync_engine, "before_cursor_execute", cancel, once=True)
+            await asyncio.wait({waiter})
+            await apply(store, 2)
+            await projection_of(store).wait_for("anna", 2)
+        await engine.dispose()
+
+    asyncio.run(main())
+
+
 def test_calls_share_a_connection_with_the_engines_listeners_until_it_is_idle(
     tmp_path, monkeypatch
 ):
