@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
+from operator import itemgetter
 from types import MappingProxyType
 from typing import Any, NamedTuple, cast
 
@@ -19,6 +20,8 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
 _OWN_PREFIXES = ("ce_", "bridge_")
 _REQUIRED = ("ce_source", "ce_type", "ce_tags", "ce_sequence")
+_required = itemgetter(*_REQUIRED)
+_parse_json = json.JSONDecoder().raw_decode
 _WITHOUT_REGISTRY = PayloadDecoder()
 _NO_METADATA: Mapping[str, str] = MappingProxyType({})
 _NOT_METADATA = frozenset(
@@ -97,7 +100,11 @@ class Event:
 
     def json(self) -> Any:
         """Parse the payload as JSON. Raises ValueError if it is not JSON."""
-        return json.loads(self.payload)
+        try:  # a third of the time of `loads`, which also allows white space and UTF-16
+            value, end = _parse_json(text := self.payload.decode())
+        except ValueError:
+            return json.loads(self.payload)
+        return value if end == len(text) else json.loads(self.payload)
 
     @property
     def time(self) -> datetime | None:
@@ -122,9 +129,10 @@ def decode(
             headers = own_headers(headers)
         if record.key is None or (record.value is None and not formatted):
             raise MalformedRecordError("it has no key or no value")
-        for name in _REQUIRED:
-            if name not in headers:
-                raise MalformedRecordError(f"it has no header {name}")
+        try:
+            source, kind, tags, number = _required(headers)
+        except KeyError as e:
+            raise MalformedRecordError(f"it has no header {e.args[0]}") from None
         if formatted:
             persistence_id = _text(headers["ce_subject"])
             payload, content_type = _payload(record.value, _decoded(headers), decoder)
@@ -132,18 +140,18 @@ def decode(
             persistence_id = record.key.decode()
             payload, media_type = record.value or b"", headers.get("content-type")
             content_type = None if media_type is None else media_type.decode()
-        tags = headers["ce_tags"] or b""
+        tags = tags or b""
         event = _MutableEvent()
         event.persistence_id = persistence_id
-        event.sequence_nr = int(headers["ce_sequence"] or b"")
+        event.sequence_nr = int(number or b"")
         event.payload = payload
-        event.type = _text(headers["ce_type"])
+        event.type = kind.decode() if kind else ""
         event.content_type = content_type
         event.tags = _cached_tags(tags) if len(tags) <= _MAX_CACHED_LENGTH else _tags(tags)
         event.timestamp_ms = _timestamp_ms(headers)
-        event.metadata = _metadata(headers)
+        event.metadata = _NO_METADATA if _NOT_METADATA.issuperset(headers) else _metadata(headers)
         event.journal = journal
-        event.source = _text(headers["ce_source"])
+        event.source = source.decode() if source else ""
         event.late = LATE_HEADER[0] in headers
         event.topic, event.partition, event.offset = record[:3]
         event.__class__ = Event
@@ -190,8 +198,6 @@ def _timestamp_ms(headers: _Headers) -> int:
 
 
 def _metadata(headers: _Headers) -> Mapping[str, str]:
-    if _NOT_METADATA.issuperset(headers):
-        return _NO_METADATA
     unreserved = {
         name: _text(value)
         for name, value in headers.items()

@@ -1,5 +1,6 @@
 """Records back to events, and which topic an event is taken from."""
 
+import json
 from datetime import UTC, datetime
 from typing import Any
 
@@ -125,3 +126,17 @@ def test_each_journal_has_topics_of_its_own() -> None:
     assert subscription.topics == {"shop.x.a", "shop.y.a"}
     assert subscription.journal_of("shop.y.a") == "y"
     assert set(subscription.without_topic) == {"c"}
+
+
+@pytest.mark.parametrize(
+    "payload", [b'{"a": [1.5]}', b" 1\n", b"1 ", b"\xef\xbb\xbf[]", "12".encode("utf-16-le")]
+)
+def test_a_payload_is_parsed_as_the_json_module_does(payload: bytes) -> None:
+    event = decode(_records()[0]._replace(value=payload), "orders")
+    assert event.json() == json.loads(payload)
+
+
+@pytest.mark.parametrize("payload", [b"", b"{} {}", b"\xff"])
+def test_a_payload_that_is_not_json_is_refused(payload: bytes) -> None:
+    with pytest.raises(ValueError, match=r"Expecting|Extra data|decode"):
+        decode(_records()[0]._replace(value=payload), "orders").json()

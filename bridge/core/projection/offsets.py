@@ -108,15 +108,14 @@ class AppliedEvents:
         A sequence number at or below the entity's last one is a duplicate. A record marked late is
         a duplicate only if the same late event was applied before.
         """
-        head = self._heads.get(event.key, 0)
-        if event.late:
-            if (event.key, event.sequence_nr) in self._late:
-                return False
-            self._late.add((event.key, event.sequence_nr))
-        elif event.sequence_nr <= head:
-            return False
-        self._heads[event.key] = max(head, event.sequence_nr)
-        return True
+        key, sequence_nr, late, _ = event
+        if is_ahead := sequence_nr > self._heads.get(key, 0):
+            self._heads[key] = sequence_nr
+        if not late:
+            return is_ahead
+        is_new = (key, sequence_nr) not in self._late
+        self._late.add((key, sequence_nr))
+        return is_new
 
 
 def eviction_offset(from_offset: int, to_offset: int) -> int | None:

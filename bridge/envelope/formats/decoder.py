@@ -44,7 +44,8 @@ class PayloadDecoder:
         """Return the schemas to `load` before these (value, headers) can be decoded."""
         found = set()
         for value, headers in records:
-            if _TYPED in headers or _DEBEZIUM in headers:
+            is_framed = value and not value[0]  # cheaper than a search of the headers
+            if is_framed and (_TYPED in headers or _DEBEZIUM in headers):
                 fingerprint = (dict(headers).get(SCHEMA_HEADER) or b"").decode(errors="replace")
                 if fingerprint and (_TYPED in headers or fingerprint not in self._schemas):
                     with suppress(ValueError):  # `payload` reports it

@@ -5,6 +5,8 @@ import os
 import socket
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
+from operator import attrgetter
 from typing import Any, Protocol
 
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
@@ -17,6 +19,10 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 
 __all__ = ["REBALANCE_S", "GroupConsumer", "RebalanceListener", "client_options"]
+
+_FIELDS = attrgetter(*InboundRecord._fields)
+_inbound = partial(tuple.__new__, InboundRecord)
+"""Converts a record without running any Python code."""
 
 
 REBALANCE_S = 20
@@ -194,10 +200,7 @@ class GroupConsumer:
                 await asyncio.sleep(wait_ms / 1000)
                 return {}
         return {
-            (tp.topic, tp.partition): [
-                InboundRecord(r.topic, r.partition, r.offset, r.key, r.value, r.headers)
-                for r in records
-            ]
+            (tp.topic, tp.partition): list(map(_inbound, map(_FIELDS, records)))
             for tp, records in found.items()
         }
 

@@ -108,10 +108,10 @@ class BatchBuilder:
         known = await self._store.known(key, entities) if entities else AppliedEvents({}, ())
         batch, waiting = EventBatch([], [], malformed), set(known.waiting)
         for item in items:
-            if not known.is_new(item.seen):
-                self._before_drop(records[index_of(records, item.seen.offset)])
-            elif item.seen.offset == given_up or (waiting and item.seen.key in waiting):
-                waiting.add(item.seen.key)
+            if not known.is_new(seen := item.seen):
+                self._before_drop(records[index_of(records, seen.offset)])
+            elif seen.offset == given_up or (waiting and seen.key in waiting):
+                waiting.add(seen.key)
                 batch.waiting.append(item)
             else:
                 batch.due.append(item)
