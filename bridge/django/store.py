@@ -64,7 +64,9 @@ class DjangoStore(SqlStore):
         self.using = using
         engine = django_engine(using)
         super().__init__(engine, max_idle_s=max_idle_s, isolation_level=isolation_level)
-        self._connected = _DjangoDatabase(engine, self._tables, max_idle_s, isolation_level)
+        self._connected = _DjangoDatabase(
+            engine, self._tables, max_idle_s, isolation_level, owns_engine=True
+        )
 
     async def call_in_transaction(self, tx: AsyncConnection, call: Callable[[Any], object]) -> None:
         thread = await thread_of(tx)
@@ -101,9 +103,6 @@ class DjangoStore(SqlStore):
 
 
 class _DjangoDatabase(ReadModelDatabase):
-    async def disconnect(self) -> None:
-        await self._engine.dispose()
-
     @asynccontextmanager
     async def guarded(self, *arguments: Any, **options: Any) -> AsyncIterator[AsyncConnection]:
         """Run the functions of `transaction.on_commit` afterwards, outside any transaction."""

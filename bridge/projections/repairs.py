@@ -1,6 +1,7 @@
 """An operator's changes to a projection's state. Each is safe beside running workers."""
 
 import time
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Literal, NamedTuple
@@ -16,6 +17,7 @@ from bridge.projections.stores.base import (
     ClaimLostError,
     ConflictError,
     is_conflict,
+    is_outage,
     is_transient,
     locks_of,
 )
@@ -30,6 +32,8 @@ from bridge.projections.stores.control import (
 from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["Repairs", "RetryResult"]
+
+_MAX_CONFLICTS = 50
 
 
 class RetryResult(NamedTuple):
@@ -60,13 +64,13 @@ class Repairs:
         """Make the projection start again, and call `on_reset` in the same transaction.
 
         Raises:
-            OperatorError: `on_reset` failed; nothing was changed.
+            OperatorError: `on_reset` failed.
         """
         on_reset = self._projection.on_reset
         is_outside = self._projection.delivery == "at_least_once"
         locks = locks_of(self._store) if is_outside else BatchLocks()
         resetter = on_reset and Deliverer(self._projection, on_reset)
-        while True:
+        for _ in range(_MAX_CONFLICTS):
             try:
                 async with (
                     locks.no_delivery(self._name),
@@ -82,10 +86,11 @@ class Repairs:
                 error = self._users_error(e)
                 raise OperatorError(
                     f"projection {self._name}: on_reset failed: {cause_of(error)}",
-                    "nothing was changed; correct it, and run this again",
+                    "correct it, and run this again; nothing was changed, unless it has committed",
                     code="projection-handler",
                 ) from error
             return
+        raise self._busy()
 
     async def blocking_failures(self) -> list[PartitionFailure]:
         """Return the failures whose records are the next of their partitions."""
@@ -120,8 +125,11 @@ class Repairs:
 
     async def retry(self, entity: EntityKey) -> RetryResult:
         """Apply an entity's dead letters in order, each in the transaction that deletes it."""
-        applied = 0
+        applied, tries = 0, Counter[int]()
         while (letter := await self.control.first_dead_letter(self._name, entity)) is not None:
+            tries[letter.event.sequence_nr] += 1
+            if tries[letter.event.sequence_nr] > _MAX_CONFLICTS:
+                raise self._busy()
             try:
                 async with self.control.take(self._name, letter) as tx:
                     await self._deliverer.deliver([letter.event], tx)
@@ -156,8 +164,16 @@ class Repairs:
         cause = error.error if isinstance(error, HandlerFailedError) else error
         if is_transient(self._store, cause):
             what = f"projection {self._name}: {cause_of(cause)}"
-            raise UnavailableError(what, "run this again", code="database-unavailable") from cause
+            raise UnavailableError(
+                what,
+                "run this again",
+                code="handler-unavailable" if is_outage(cause) else "database-unavailable",
+            ) from cause
         return cause
+
+    def _busy(self) -> UnavailableError:
+        what = f"projection {self._name}: other transactions have won {_MAX_CONFLICTS} times"
+        return UnavailableError(what, "run this again", code="database-unavailable")
 
     def _audit(
         self,

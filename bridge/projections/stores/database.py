@@ -23,7 +23,7 @@ from bridge.projections.stores.dialects.base import StoreDialect
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
 from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
-from bridge.projections.stores.engines import new_engine
+from bridge.projections.stores.engines import new_engine, with_empty_pool
 from bridge.projections.stores.errors import (
     is_protocol_error,
     translate_commit_errors,
@@ -56,6 +56,9 @@ _guards: dict[Connection | None, TransactionGuard] = {}
 class ReadModelDatabase:
     """Opens transactions, and translates their errors; `doing` names the work in a message.
 
+    Args:
+        owns_engine: an engine that was given is disposed of, as one made from a URL is.
+
     Raises:
         ConfigError: the database is not supported.
         SetupError: the driver is missing.
@@ -67,6 +70,8 @@ class ReadModelDatabase:
         tables: ProjectionTables,
         max_idle_s: float,
         isolation_level: str | None = None,
+        *,
+        owns_engine: bool = False,
     ) -> None:
         name = given.get_backend_name() if isinstance(given, URL) else given.dialect.name
         if name not in _DIALECTS:
@@ -74,7 +79,7 @@ class ReadModelDatabase:
                 f"read models in {name} are not supported",
                 "use PostgreSQL, MariaDB, MySQL or SQLite",
             )
-        self._owns_engine = isinstance(given, URL)
+        self._owns_engine = owns_engine or isinstance(given, URL)
         self._engine = engine = new_engine(given) if isinstance(given, URL) else given
         self.tables = tables
         self.dialect = _DIALECTS[name](tables, engine.dialect)
@@ -82,6 +87,7 @@ class ReadModelDatabase:
         self.name = engine.dialect.name
         self._isolation_level = isolation_level
         self._is_pooled: bool | None = None
+        self._beside: dict[str, ReadModelDatabase] = {}
         self._turn: AbstractAsyncContextManager[None] = nullcontext()
         if not event.contains(engine.sync_engine, "handle_error", _note_error):
             event.listen(engine.sync_engine, "handle_error", _note_error)
@@ -108,9 +114,23 @@ class ReadModelDatabase:
                 self._is_pooled = await _is_behind_pooler(connection)
 
     async def disconnect(self) -> None:
-        """Close all connections, unless the caller supplied the engine."""
+        """Close all connections, except those of an engine that the caller has supplied."""
+        while self._beside:
+            await self._beside.popitem()[1].disconnect()
         if self._owns_engine:
             await self._engine.dispose()
+
+    def beside(self, projection: str) -> "ReadModelDatabase":
+        """Return this database with a pool of its own, for the locks of one projection.
+
+        The engine's pool may have just the connection that the batch or its handler needs.
+        """
+        if projection not in self._beside:
+            engine = with_empty_pool(self._engine)
+            other = ReadModelDatabase(engine, self.tables, self.max_idle_s, owns_engine=True)
+            other._is_pooled = self._is_pooled
+            self._beside[projection] = other
+        return self._beside[projection]
 
     @asynccontextmanager
     async def transaction(self, doing: str) -> AsyncIterator[AsyncConnection]:

@@ -1,8 +1,9 @@
 """Turn the `database` argument of a `SqlStore` into an asyncio engine."""
 
-from typing import Any, Final
+from copy import copy
+from typing import Any, Final, cast
 
-from sqlalchemy import URL
+from sqlalchemy import URL, Engine
 from sqlalchemy.exc import ArgumentError, InvalidRequestError
 from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 
@@ -10,7 +11,7 @@ from bridge.drivers.engines import limit_waits, require_extra
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 
-__all__ = ["engine_or_url", "new_engine"]
+__all__ = ["engine_or_url", "new_engine", "with_empty_pool"]
 
 _ASYNC_DRIVERS: Final = {
     **dict.fromkeys(("postgresql", "postgresql+psycopg2"), "postgresql+psycopg"),
@@ -67,3 +68,17 @@ def new_engine(url: URL) -> AsyncEngine:
         ) from e
     limit_waits(engine.sync_engine)
     return engine
+
+
+def with_empty_pool(engine: AsyncEngine) -> AsyncEngine:
+    """Return an engine with the same arguments and listeners, which shares no connection."""
+    return AsyncEngine(_copy(engine.sync_engine))
+
+
+def _copy(engine: Engine) -> Engine:
+    duplicate: Any = copy(engine)
+    if hasattr(engine, "_proxied"):  # from `execution_options`; its pool is that engine's
+        duplicate._proxied = _copy(engine._proxied)
+    else:
+        duplicate.pool = engine.pool.recreate()
+    return cast("Engine", duplicate)

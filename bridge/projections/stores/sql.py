@@ -5,9 +5,9 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from copy import copy
-from typing import Any, Literal, Self, cast, get_args
+from typing import Literal, Self, get_args
 
-from sqlalchemy import URL, Connection, Engine, StaticPool, bindparam, delete, select, update
+from sqlalchemy import URL, Connection, StaticPool, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import (
@@ -25,7 +25,7 @@ from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError
 from bridge.projections.stores.control import StoreControl
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, guard_of
 from bridge.projections.stores.dialects.base import HEAD, LATE
-from bridge.projections.stores.engines import engine_or_url, new_engine
+from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
 from bridge.projections.stores.schema import ensure_tables
 from bridge.projections.stores.sql_control import SqlControl, lock_projection
@@ -125,14 +125,14 @@ class SqlStore:
         It connects as this store does, but shares no connection. None for SQLite in memory.
         """
         given = self._given
-        engine = (
-            new_engine(given) if isinstance(given, URL) else AsyncEngine(_copy(given.sync_engine))
-        )
+        engine = new_engine(given) if isinstance(given, URL) else with_empty_pool(given)
         if isinstance(engine.pool, StaticPool):
             return None
         store = copy(self)
         store._users, store._was_open, store._loop, store._opening = 0, False, None, asyncio.Lock()
-        store._connected = _OwnedDatabase(engine, self._tables, self._max_idle_s)
+        store._connected = ReadModelDatabase(
+            engine, self._tables, self._max_idle_s, owns_engine=True
+        )
         return store
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
@@ -314,21 +314,6 @@ class SqlStore:
         for table in (self._tables.heads, self._tables.late):
             expired = (*matching(table, **key._asdict()), table.c.seen_offset < below)
             await connection.execute(delete(table).where(*expired))
-
-
-class _OwnedDatabase(ReadModelDatabase):
-    async def disconnect(self) -> None:
-        await self._engine.dispose()
-
-
-def _copy(engine: Engine) -> Engine:
-    """Return an engine with the same arguments and listeners, and an empty pool."""
-    duplicate: Any = copy(engine)
-    if hasattr(engine, "_proxied"):  # from `execution_options`; its pool is that engine's
-        duplicate._proxied = _copy(engine._proxied)
-    else:
-        duplicate.pool = engine.pool.recreate()
-    return cast("Engine", duplicate)
 
 
 def _require_whole(key: PartitionKey, topic_id: str, next_offset: int) -> None:

@@ -55,21 +55,27 @@ class _RowLocks(BatchLocks):
             await lock_projection(database, connection, key.projection)
             await connection.execute(others.with_for_update())
 
-        return self._holding("waiting for the other workers' batches", lock, _WAIT_S)
+        return self._holding(
+            key.projection, "waiting for the other workers' batches", lock, _WAIT_S
+        )
 
     def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[object]:
         async def lock(connection: AsyncConnection) -> None:
             await _require(connection, _owned(self._database, claim).with_for_update())
 
-        return self._holding(_DELIVERING, lock, _WAIT_S)
+        return self._holding(claim.key.projection, _DELIVERING, lock, _WAIT_S)
 
     @asynccontextmanager
     async def _holding(
-        self, doing: str, lock: Callable[[AsyncConnection], Awaitable[object]], wait_s: int
+        self,
+        projection: str,
+        doing: str,
+        lock: Callable[[AsyncConnection], Awaitable[object]],
+        wait_s: int,
     ) -> AsyncIterator[None]:
-        done = asyncio.Event()
+        done, database = asyncio.Event(), self._database.beside(projection)
         async with AsyncExitStack() as taking:
-            connection = await taking.enter_async_context(self._database.locking(doing, wait_s))
+            connection = await taking.enter_async_context(database.locking(doing, wait_s))
             await lock(connection)
             transaction = taking.pop_all()
         keeping = asyncio.create_task(self._keep_alive(connection, done))
@@ -99,11 +105,13 @@ class _PostgresLocks(_RowLocks):
             await connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock_shared({number})")
             await _require(connection, _owned(self._database, claim))
 
-        return self._holding(_DELIVERING, lock, _WAIT_S)
+        return self._holding(claim.key.projection, _DELIVERING, lock, _WAIT_S)
 
     def no_delivery(self, projection: str) -> AbstractAsyncContextManager[object]:
         lock = f"SELECT pg_advisory_xact_lock({self._number(projection)})"
-        return self._holding(_RESETTING, lambda held: held.exec_driver_sql(lock), RESET_WAIT_S)
+        return self._holding(
+            projection, _RESETTING, lambda held: held.exec_driver_sql(lock), RESET_WAIT_S
+        )
 
     def _number(self, projection: str) -> int:
         name = f"{self._database.tables.offsets.fullname} {projection}"

@@ -8,15 +8,17 @@ from collections import Counter
 from contextlib import suppress
 
 import pytest
+from sqlalchemy import make_url
+from sqlalchemy.ext.asyncio import create_async_engine
 
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.offsets import PartitionKey
+from bridge.core.projection.offsets import EntityKey, PartitionKey
 from bridge.envelope.inbound import decode
-from bridge.errors import ConfigError, OperatorError
+from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.projections import MemoryStore, OutageError, Projection, SqlStore
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.repairs import Repairs
-from bridge.projections.stores.base import opened
+from bridge.projections.stores.base import ConflictError, opened
 from tests.contracts.store_control import START, TAGS
 from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import (
@@ -316,3 +318,46 @@ def test_a_reset_waits_for_an_at_least_once_batch(request, kind):
 
     asyncio.run(work())
     assert steps == [1, "reset"]
+
+
+@pytest.mark.parametrize("driver", ["postgresql+psycopg", "postgresql+asyncpg"])
+@pytest.mark.servers
+def test_an_at_least_once_handler_may_use_the_only_connection_of_its_engine(request, driver):
+    model = Model(url_of(request, "postgres"))
+    url = make_url(model.url).set(drivername=driver)
+    engine = create_async_engine(url, pool_size=1, max_overflow=0, pool_timeout=2)
+
+    async def handler(event):
+        async with engine.begin() as connection:
+            await connection.exec_driver_sql(f"INSERT INTO applied VALUES ({event.sequence_nr})")
+
+    async def work():
+        projection = Projection(
+            "totals", ["orders"], handler, SqlStore(engine), "at_least_once", attempts=1
+        )
+        async with opened(projection.store):
+            claim = await projection.store.claim(_KEY, "id", 0)
+            claim = await new_applier(projection).apply(claim, [new_record(1, 0)])
+        await engine.dispose()
+        return claim.next_offset
+
+    assert asyncio.run(work()) == 1
+
+
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [(OutageError, "handler-unavailable"), (ConflictError("lost", ""), "database-unavailable")],
+)
+def test_a_retry_of_dead_letters_ends_while_it_cannot_succeed(error, code):
+    errors = [ValueError]
+
+    async def handler(event, tx):
+        raise errors[-1]
+
+    options = {"on_error": "dead_letter", "attempts": 1}
+    projection = Projection("totals", ["orders"], handler, MemoryStore(), **options)
+    _feed(projection, ["a1"])
+    errors.append(error)
+    with pytest.raises(UnavailableError) as raised:
+        asyncio.run(Repairs(projection, "ada").retry(EntityKey("/shop/orders", b"a")))
+    assert raised.value.code == code
