@@ -351,7 +351,7 @@ def test_an_at_least_once_handler_may_use_the_only_connection_of_its_engine(requ
 def test_a_retry_of_dead_letters_ends_while_it_cannot_succeed(error, code):
     errors = [ValueError]
 
-    async def handler(event, tx):
+    async def handler(_event, _tx):
         raise errors[-1]
 
     options = {"on_error": "dead_letter", "attempts": 1}
