@@ -87,6 +87,7 @@ class JournalKeys(Section):
         layout: the table layout.
         install: how a commit order is added to the application's table. None for layout ``bridge``,
             and if nothing is added (``install: none``).
+        trigger: whether the outbox trigger runs once for each row, or for each statement.
         columns: column names that override or complete the layout's.
         ordering: how new rows are found. ``auto`` picks the strongest that the database supports.
         start: whether rows from before the first start are published.
@@ -134,6 +135,7 @@ class JournalKeys(Section):
         "watermill",
     ]
     install: Install = None
+    trigger: Literal["row", "statement"] = "row"
     columns: Columns | None = None
     ordering: Literal[
         "auto",

@@ -57,6 +57,9 @@ CASES = [
     (LAYOUT, "layout: marten\n    columns: {tags_path: $.a}", ["tags_path", "tags_column"]),
     (LAYOUT, "layout: marten\n    columns: {tags_path: a.b}", ["tags_path", "valid JSON path"]),
     (LAYOUT, "layout: bridge\n    outbox_retention_ms: 5", ["outbox_retention_ms", "no outbox"]),
+    (LAYOUT, "layout: bridge\n    trigger: statement", ["orders.trigger", "needs install outbox"]),
+    (LAYOUT, "layout: pekko-jdbc\n    trigger: statement", ["orders.trigger", "tags after"]),
+    (LAYOUT, "layout: marten\n    trigger: batch", ["orders.trigger", "statement"]),
     (
         LAYOUT,
         "layout: actor-ts\n    durability: weak",

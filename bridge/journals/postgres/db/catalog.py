@@ -28,6 +28,7 @@ __all__ = [
     "objects",
     "relation",
     "relation_oids",
+    "row_routes",
     "schema",
     "sequence",
     "triggers",
@@ -99,6 +100,8 @@ class Trigger:
     before_insert_row: bool
     function_schema: str
     security_definer: bool
+    for_each_row: bool
+    after_insert: bool
 
 
 @dataclass(frozen=True)
@@ -163,6 +166,11 @@ def members(conn: Connection, oid: int) -> list[Relation]:
 def triggers(conn: Connection, oids: Sequence[int]) -> list[Trigger]:
     """Return the tables' triggers, including those that a partition inherits."""
     return _all(conn, Trigger, "triggers", oids=list(oids))
+
+
+def row_routes(conn: Connection, oid: int) -> list[str]:
+    """Describe how rows can get past a table's statement triggers, such as "is partitioned"."""
+    return [route for (route,) in conn.execute(load("catalog")["row_routes"], {"oid": oid})]
 
 
 def indexes(conn: Connection, oid: int) -> list[Index]:

@@ -21,11 +21,13 @@ __all__ = [
     "Install",
     "JournalTable",
     "Relation",
+    "TriggerLevel",
     "own_schema_name",
     "require_valid",
 ]
 
 Install = Literal["outbox", "columns"]
+TriggerLevel = Literal["row", "statement"]
 
 STATE_TABLE = "bridge_state"
 BEFORE_TABLE = "bridge_before"
@@ -69,6 +71,7 @@ class JournalTable:
         message_prefix: events are logical decoding messages, and there is no table.
         members: schema and name of the readable tables, if the names above are patterns. Only the
             database knows them.
+        trigger: the outbox trigger that `bridge init` creates. Readers accept either.
 
     Raises:
         ConfigError: `install` does not fit the layout, or a name is invalid.
@@ -84,6 +87,7 @@ class JournalTable:
     own_schema: str | None = None
     message_prefix: str | None = None
     members: tuple[tuple[str, str], ...] = ()
+    trigger: TriggerLevel = "row"
 
     def __post_init__(self) -> None:
         if self.layout.is_own:

@@ -34,7 +34,12 @@ from bridge.journals.postgres.setup.repair import (
     finish_waiting,
     repairs,
 )
-from bridge.journals.postgres.setup.triggers import TableTraits, columns_function, outbox_function
+from bridge.journals.postgres.setup.triggers import (
+    TRANSITION_TABLE,
+    TableTraits,
+    columns_function,
+    outbox_function,
+)
 from bridge.layouts import Layout
 
 __all__ = [
@@ -46,8 +51,8 @@ __all__ = [
 
 _DEFAULT_TRAITS = TableTraits()
 _PARSERS = ("create_json_member", "create_text_time")
-_TRIGGER_TYPES = {"AFTER INSERT": 5, "BEFORE INSERT": 7, "BEFORE UPDATE": 19}
-"""pg_trigger.tgtype of row triggers."""
+_TRIGGER_TYPES = {"AFTER INSERT": 4, "BEFORE INSERT": 6, "BEFORE UPDATE": 18}
+"""pg_trigger.tgtype of statement triggers. That of a row trigger is one higher."""
 
 
 def plan(
@@ -222,6 +227,8 @@ def _columns(names: Names, layout: Layout, members: Sequence[Relation]) -> list[
 
 def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) -> list[str]:
     function = names.own(FUNCTIONS[names.table.install][trigger])
+    per_row = names.table.trigger == "row"
+    per_statement = f"REFERENCING NEW TABLE AS {TRANSITION_TABLE} FOR EACH STATEMENT"
     create = names.install(
         "create_trigger",
         kind=sql.SQL("CONSTRAINT TRIGGER" if deferred else "TRIGGER"),
@@ -229,7 +236,9 @@ def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) 
         deferred=sql.Literal(deferred),
         trigger=sql.Identifier(trigger),
         trigger_name=sql.Literal(trigger),
-        trigger_type=sql.Literal(_TRIGGER_TYPES[event]),
+        trigger_type=sql.Literal(_TRIGGER_TYPES[event] + per_row),
+        level=sql.SQL("FOR EACH ROW" if per_row else per_statement),
+        new_table=sql.Literal(None if per_row else TRANSITION_TABLE),
         event=sql.SQL(event),
         function=function,
         function_name=sql.Literal(f"{function.as_string(None)}()"),

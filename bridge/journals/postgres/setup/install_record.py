@@ -13,6 +13,11 @@ from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
 from bridge.journals.postgres.setup.install_step import Names
+from bridge.journals.postgres.setup.trigger_level import (
+    check_sees_all_rows,
+    check_sees_rows_first,
+    installed_level,
+)
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]
@@ -73,6 +78,7 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
     return [
         *_replaced(table, record["objects"], now),
         *_stale(table, record, now),
+        *(_level(conn, table) if table.install == "outbox" else ()),
         *_interrupted(table, state),
         *([] if "format" in record or not table.install else [_format_2(table)]),
     ]
@@ -119,6 +125,17 @@ def _stale(table: JournalTable, record: dict[str, Any], now: dict[str, Any]) -> 
     elif columns := _differing(record["objects"]["types"] or {}, now["types"] or {}):
         what = f"column {columns} of {table.display_name} was added, dropped or retyped"
         yield Drift(Damage.STALE, error(what, _REPLACE))
+
+
+def _level(conn: Connection, table: JournalTable) -> Iterator[Drift]:
+    """Judge the installed trigger, so that relays need not restart when `init` switches it."""
+    level = installed_level(conn, table)
+    if level == "statement":
+        yield from (Drift(Damage.MISSED, found) for found in check_sees_all_rows(conn, table))
+        yield from (Drift(Damage.NONE, found) for found in check_sees_rows_first(conn, table))
+    if level not in (None, table.trigger):
+        what = f"{table.display_name} has a {level} trigger, but `trigger` is {table.trigger}"
+        yield Drift(Damage.NONE, warning(what, _UPGRADE))
 
 
 def _differing(one: dict[str, object], other: dict[str, object]) -> str:

@@ -9,6 +9,7 @@ from bridge.journals.postgres.db.connection import check_primary
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.checks import check_foreign_triggers
 from bridge.journals.postgres.setup.required_columns import wrong_columns
+from bridge.journals.postgres.setup.trigger_level import check_sees_all_rows, check_sees_rows_first
 from bridge.journals.postgres.wal.member_watch import check_members
 from bridge.journals.shared.required_columns import check_journal
 
@@ -50,3 +51,6 @@ def table_preconditions(conn: Connection, table: JournalTable) -> Iterator[Findi
         if table.install == "columns":
             members = [member.oid for member in catalog.members(conn, journal.oid)]
             yield from check_foreign_triggers(table, catalog.triggers(conn, members))
+        if table.trigger == "statement":
+            yield from check_sees_all_rows(conn, table)
+            yield from check_sees_rows_first(conn, table)

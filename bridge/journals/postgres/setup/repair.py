@@ -4,6 +4,7 @@ import json
 
 from psycopg import sql
 
+from bridge.journals.postgres.db.local_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table_expressions import event_key, stored_bytes, stored_source
 from bridge.journals.postgres.setup.bypassed_rows import (
@@ -13,7 +14,7 @@ from bridge.journals.postgres.setup.bypassed_rows import (
 )
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits, WaitingRows
+from bridge.journals.postgres.setup.triggers import NO_CTID, UNCOPIED, TableTraits, WaitingRows
 from bridge.layouts import Layout
 
 __all__ = ["begin_repair", "copy_waiting", "finish_waiting", "repairs"]
@@ -76,15 +77,32 @@ def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[
     source = stored_source(names.table, "tableoid")
     number = sql.SQL("sequence_nr" if layout.sequence_nr else "place")
     copy = sql.SQL(_copy(names, _part(names, "located_rows", source=source, number=number)))
-    statements = [names.fill(_FILE, "copy_again", copy=copy, uncopied=sql.Literal(UNCOPIED))]
+    payload = "payload" if layout.binary else stored_bytes("payload")
+    statements = [
+        _locate_saved_rows(names, payload),
+        names.fill(_FILE, "copy_again", copy=copy, uncopied=sql.Literal(UNCOPIED)),
+    ]
     if traits.binary_payload:
         statements.append(names.fill(_FILE, "add_binary_payloads", source=source))
     if layout.identity in layout.headers:
-        payload = "payload" if layout.binary else stored_bytes("payload")
         key = sql.SQL(event_key("event_id", "persistence_id", payload))
         header = sql.Literal(f'{json.dumps(layout.identity, ensure_ascii=False)}: "')
         statements.insert(0, names.fill(_FILE, "add_event_keys", event_key=key, header=header))
     return statements
+
+
+def _locate_saved_rows(names: Names, saved_bytes: str) -> str:
+    uncopied = sql.Literal(UNCOPIED)
+    settings = (f"SET LOCAL {key} = '{value}';" for key, value in TEXT_FORMS.items())
+    return names.fill(
+        _FILE,
+        "locate_saved_rows",
+        is_unlocated=_part(names, "is_unlocated", uncopied=uncopied, no_ctid=sql.Literal(NO_CTID)),
+        uncopied=uncopied,
+        settings=sql.SQL("\n    ".join(settings)),
+        saved_bytes=sql.SQL(saved_bytes),
+        row_bytes=sql.SQL(stored_bytes("ROW(j.*)::text")),
+    )
 
 
 def _recover(names: Names, damage: Damage) -> list[str]:

@@ -188,14 +188,14 @@ BEGIN
   IF NOT EXISTS (
     SELECT FROM pg_trigger WHERE tgrelid = {journal_name}::regclass AND tgname = {trigger_name}
       AND tgfoid = {function_name}::regprocedure AND tginitdeferred = {deferred}
-      AND tgtype = {trigger_type} AND tgqual IS NULL
+      AND tgtype = {trigger_type} AND tgqual IS NULL AND tgnewtable IS NOT DISTINCT FROM {new_table}
   ) THEN
     IF EXISTS (SELECT FROM pg_trigger
                WHERE tgrelid = {journal_name}::regclass AND tgname = {trigger_name}) THEN
       DROP TRIGGER {trigger} ON {journal};
     END IF;
     CREATE {kind} {trigger} {event} ON {journal} {deferral}
-      FOR EACH ROW EXECUTE FUNCTION {function}();
+      {level} EXECUTE FUNCTION {function}();
   END IF;
 END
 $bridge$

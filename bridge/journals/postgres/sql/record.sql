@@ -68,6 +68,10 @@ SELECT ARRAY(
   UNION ALL
   SELECT inhrelid::text FROM pg_catalog.pg_inherits WHERE inhparent = ANY ({oids}::oid[])
   UNION ALL
+  SELECT 'parent ' || inhparent FROM pg_catalog.pg_inherits WHERE inhrelid = {oid}::oid
+  UNION ALL
+  SELECT 'subscription ' || srsubid FROM pg_catalog.pg_subscription_rel WHERE srrelid = {oid}::oid
+  UNION ALL
   SELECT concat_ws(':', oid, xmin, (SELECT xmin FROM pg_catalog.pg_proc AS p WHERE p.oid = tgfoid))
   FROM pg_catalog.pg_trigger WHERE tgrelid = ANY ({oids}::oid[])
   UNION ALL

@@ -6,21 +6,26 @@ CREATE OR REPLACE FUNCTION {function}() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp{settings} AS {body}
 
 -- name: outbox
--- The exception handler runs when a column was renamed, dropped or retyped. It keeps the whole row
--- and its location, so that `bridge init` can copy it properly.
--- Copies under a stand-in id have no time and no metadata that a relay of format 1 could read, so
--- that it stops instead of publishing them.
 DECLARE
   copy_id text; copy_nr bigint; copy_payload {payload_type}; copy_tags text; copy_time bigint;
   copy_type text; copy_metadata text; copy_key bytea; copy_binary bytea; copy_place bigint;
 BEGIN
   {guard};
-  BEGIN
+  {copy};
+  RETURN NULL;
+END
+
+-- name: copy_row
+-- The exception handler runs when a column was renamed, dropped or retyped. It keeps the whole row
+-- and its location, so that `bridge init` can copy it properly.
+-- Copies under a stand-in id have no time and no metadata that a relay of format 1 could read, so
+-- that it stops instead of publishing them.
+BEGIN
     IF NOT ({wanted}) THEN
-      RETURN NULL;
+      {done};
     END IF;
     {assignments}
-    IF {missing} OR octet_length(copy_id) > {max_bytes} OR getdatabaseencoding() <> 'UTF8' THEN
+    IF {doubtful_key} THEN
       copy_id := {usable_id};
       copy_nr := coalesce(copy_nr, 0);
       IF starts_with(copy_id, {prefix}) THEN
@@ -30,19 +35,67 @@ BEGIN
   EXCEPTION WHEN OTHERS THEN
     INSERT INTO {read_table}
       (persistence_id, sequence_nr, payload, event_type, metadata, txid, ordering)
-    SELECT concat_ws(' ', {uncopied}, TG_RELID, NEW.ctid, NEW.xmin), place, {whole_row}, SQLERRM,
+    SELECT concat_ws(' ', {uncopied}, TG_RELID, {location}), place, {whole_row}, SQLERRM,
            'raw:', pg_current_xact_id(), place
-    FROM nextval({sequence_name}::regclass) AS place;
-    RETURN NULL;
+    FROM {next_place} AS place;
+    {done};
   END;
-  copy_place := nextval({sequence_name}::regclass);
+  copy_place := {next_place};
   {insert};
   INSERT INTO {read_table} ({copy_columns})
   VALUES (concat_ws(' ', {duplicate}, copy_place, left(copy_id, 200)), {number}, copy_payload,
           copy_tags, NULL, copy_type, copy_metadata, NULL, copy_binary, pg_current_xact_id(),
           copy_place);
-  RETURN NULL;
-END
+
+-- name: doubtful_key
+{missing} OR octet_length({id}) > {max_bytes} OR getdatabaseencoding() <> 'UTF8'
+
+-- name: next_place
+nextval({sequence_name}::regclass)
+
+-- name: copy_statement
+-- An INSERT under an exception handler would take a transaction id for each statement. So a query
+-- first evaluates every expression (num_nonnulls forces that), and gives each event its `ordering`.
+-- After an unusual row or a conflict, the loop copies all rows with these same values; a row that is
+-- already copied conflicts with its equal and stays one copy.
+-- A trigger that was recreated by hand may lack the transition table. Relays stop then.
+DECLARE
+    copy_places bigint[]; copy_events bigint; copy_plain boolean; copy_count bigint;
+    copy_index integer := 0; new record;
+  BEGIN
+    BEGIN
+      SELECT array_agg(CASE WHEN wanted THEN nextval({sequence_name}::regclass) END),
+             count(*) FILTER (WHERE wanted),
+             bool_and(NOT wanted OR (num_nonnulls({value_names}) > 0 AND NOT ({doubtful_key})))
+      INTO copy_places, copy_events, copy_plain
+      FROM (SELECT {values} FROM {inserted} AS raw) AS events;
+    EXCEPTION WHEN undefined_table THEN
+      RETURN NULL;
+    WHEN OTHERS THEN
+      NULL;
+    END;
+    IF copy_plain THEN
+      {insert};
+    END IF;
+    FOR new IN SELECT * FROM {inserted} LOOP
+      copy_index := copy_index + 1;
+      {copy_row};
+    END LOOP;
+  END
+
+-- name: insert_all
+-- Returns if every event was inserted. Each scan of a transition table has the order of insertion.
+INSERT INTO {read_table} ({copy_columns})
+      SELECT stored_id, {number}, payload, tags, "timestamp", event_type, metadata, event_key,
+             binary_payload, pg_current_xact_id(), place
+      FROM (SELECT {values}, copy_places[row_number() OVER ()] AS place
+            FROM {inserted} AS raw) AS events
+      WHERE wanted
+      ON CONFLICT DO NOTHING;
+      GET DIAGNOSTICS copy_count = ROW_COUNT;
+      IF copy_count = copy_events THEN
+        RETURN NULL;
+      END IF;
 
 -- name: guard
 -- Returns from a copy of the trigger. The journal is known by its name, which survives a dump, or
@@ -77,19 +130,19 @@ persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata, e
 binary_payload, txid, ordering
 
 -- name: insert
--- Returns unless another event has the same key. A row that is moved between partitions, or deleted
--- and inserted again, stays one event.
+-- Ends the row's copy unless another event has the same key. A row that is moved between partitions,
+-- or deleted and inserted again, stays one event.
 INSERT INTO {read_table} ({copy_columns})
   VALUES (copy_id, {number}, copy_payload, copy_tags, copy_time, copy_type, copy_metadata, copy_key,
           copy_binary, pg_current_xact_id(), copy_place)
   ON CONFLICT DO NOTHING;
   IF FOUND THEN
-    RETURN NULL;
+    {done};
   END IF;
   PERFORM FROM {read_table} WHERE persistence_id = copy_id AND sequence_nr = {number}
     AND ({compared}) IS DISTINCT FROM ({compared_with});
   IF NOT FOUND THEN
-    RETURN NULL;
+    {done};
   END IF;
 
 -- name: insert_without_unique_key
