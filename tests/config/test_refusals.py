@@ -94,6 +94,7 @@ CASES = [
         "url: mysql://h/db\n    ordering: binlog\n    layout: cap\n    table: outbox_*",
         ["orders.table", "must name one table"],
     ),
+    (JOURNAL, "url: mysql://h/db\n    trigger: statement", ["orders.trigger", "not possible on"]),
     (JOURNAL, "url: mysql://h/db\n    schema: s", ["orders.schema", "no schemas"]),
     (
         JOURNAL,

@@ -11,6 +11,7 @@ __all__ = ["check_sees_all_rows", "check_sees_rows_first", "installed_level"]
 
 _OURS = INSERT_TRIGGER["outbox"]
 _USE_ROW = "set `trigger: row` and run `bridge init`"
+_RECOVER = f"{_USE_ROW} before you undo that change, so that it looks for missed rows"
 
 
 def installed_level(conn: Connection, table: JournalTable) -> TriggerLevel | None:
@@ -27,7 +28,7 @@ def check_sees_all_rows(conn: Connection, table: JournalTable) -> Iterator[Findi
     for route in catalog.row_routes(conn, journal.oid) if journal else ():
         yield error(
             f"{table.display_name} {route}, so a statement trigger can miss its rows",
-            f"{_USE_ROW}; it looks for missed rows only while the table is in this state",
+            _RECOVER if installed_level(conn, table) == "statement" else _USE_ROW,
             code="install-conflict",
         )
 

@@ -9,10 +9,13 @@ from typing import Any
 
 import psycopg
 import pytest
+from psycopg import sql
 
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.postgres.db.table import TriggerLevel
+from bridge.journals.postgres.db.table import JournalTable, TriggerLevel
+from bridge.layouts import LAYOUTS
 from tests.contracts.journal_subject import Reading, keys
+from tests.integration.libraries.tables import TABLES
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.application import (
     DEBEZIUM,
@@ -129,6 +132,8 @@ def test_both_triggers_write_the_same_copies(
         with app.conn.cursor().copy("COPY events FROM STDIN") as copy:
             copy.write("i\t2\tx\tt\t1\t2001\ni\t1\t\\N\tt\t1\t2002\n")
     assert pair.same_copies() == total + 2
+    commands = "SELECT count(DISTINCT cmin::text) FROM bridge_outbox WHERE persistence_id = 'many'"
+    assert [app.run(commands) for app in pair.apps] == [[(500,)], [(1,)]]
 
 
 def test_events_without_sequence_numbers_get_the_same_numbers(
@@ -191,6 +196,37 @@ def test_a_changed_column_fails_no_insert_and_init_copies_the_rows(
     pair.run(add.format(5, 6))
     assert pair.same_copies() == 6
     assert [nr for _, nr in keys(Reading(pair.apps[1]).poll())] == [1, 2, 4, 3, 5, 6]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layout", TABLES)
+def test_a_librarys_rows_are_copied_by_one_insert(
+    application: MakeApplication, layout: str
+) -> None:
+    library = TABLES[layout]
+    app = application(";".join(library.ddl), layout, "outbox")
+    schema, name = str(library.journal.get("schema", "public")), LAYOUTS[layout].table
+    app.table = JournalTable(layout, "outbox", schema, name)
+    journal = sql.Identifier(schema, name).as_string(None)
+    app.init()
+    app.run(f"SET search_path = {app.table.own_schema_name}")
+    for row, _ in (library.event(n, n < 3) for n in (1, 2, 3)):
+        columns = sql.SQL(", ").join(map(sql.Identifier, row)).as_string(None)
+        values = sql.SQL(", ").join(map(sql.Literal, row.values())).as_string(None)
+        app.run(f"INSERT INTO {journal} ({columns}) VALUES ({values})")
+    by_row = copies(app)
+    switch(app, "statement")
+    app.run(
+        f"CREATE TEMP TABLE again AS TABLE {journal}; DELETE FROM {journal};"
+        " DELETE FROM bridge_outbox; ALTER SEQUENCE bridge_outbox_ordering_seq RESTART;"
+        f" INSERT INTO {journal} OVERRIDING SYSTEM VALUE TABLE again"
+    )
+    by_statement = copies(app)
+    if LAYOUTS[layout].timestamp is None:  # the time of the transaction
+        for (copy,) in (*by_row, *by_statement):
+            del copy["timestamp"]
+    assert (by_statement, len(by_row)) == (by_row, 3)
+    assert app.run("SELECT count(DISTINCT cmin::text) FROM bridge_outbox") == [(1,)]
 
 
 def test_a_value_that_fails_its_cast_is_parked_whole(application: MakeApplication) -> None:
