@@ -199,7 +199,7 @@ def test_a_changed_column_fails_no_insert_and_init_copies_the_rows(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", TABLES)
+@pytest.mark.parametrize("layout", sorted(set(TABLES) - {"emmett"}))  # its table is partitioned
 def test_a_librarys_rows_are_copied_by_one_insert(
     application: MakeApplication, layout: str
 ) -> None:
