@@ -30,6 +30,7 @@ def table_of(target: Target) -> JournalTable:
         columns=journal.effective_layout,
         reader=target.relay if journal.capabilities.has_slot else None,
         message_prefix=journal.message_prefix,
+        trigger=journal.trigger,
     )
 
 
