@@ -16,7 +16,7 @@ from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_bytes, as_text, size_of, unparsed
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import RawRow, row_maker
+from bridge.journals.shared.row_mapper import RawRow, RowMapper
 from bridge.layouts import BRIDGE
 
 __all__ = ["GenericPageReader", "lookups"]
@@ -33,7 +33,7 @@ class GenericPageReader:
     def __init__(self, session: GenericSession, tables: BridgeTables) -> None:
         self._session = session
         self._events = tables.events.c
-        self._make = row_maker(BRIDGE)
+        self._make = RowMapper(BRIDGE)
         self._selected = cache(self._content_columns)
 
     def by_id(

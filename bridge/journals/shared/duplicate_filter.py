@@ -10,6 +10,8 @@ that case for as long as it holds the entity.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from itertools import filterfalse
+from operator import itemgetter
 from typing import Protocol
 
 from bridge.core.model.rows import JournalRow
@@ -45,12 +47,12 @@ class DuplicateFilter:
         heads = self._heads
         if len(heads) > MAX_ENTITIES:
             heads.clear()
-        unknown = {row[0] for row in rows if row[0] not in heads}
+        unknown = set(filterfalse(heads.__contains__, map(itemgetter(0), rows)))
         purged = self._purged.up_to(unknown) if unknown else {}
         candidates = []
         for row in rows:
-            pid, number = row[:2]
-            if number > heads.get(pid, purged.get(pid, -1)):
+            pid, number = row[0], row[1]
+            if number > (heads[pid] if pid in heads else purged.get(pid, -1)):
                 heads[pid] = number
             else:
                 candidates.append((pid, number))

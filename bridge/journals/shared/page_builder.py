@@ -4,18 +4,21 @@ A page query selects NULL for the payload, tags, event type, content type and me
 row. A second query fetches them for that row alone, unless they exceed the limits for an event.
 """
 
-from collections.abc import Callable, Iterable
-from itertools import islice
-from typing import NamedTuple
+from bisect import bisect_right
+from collections.abc import Callable, Iterable, Sequence
+from itertools import accumulate, islice
+from typing import Any, NamedTuple
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.journals.shared.row_mapper import RawRow, RowMaker, RowMapper
 
-__all__ = ["Content", "FetchContent", "take_page"]
+__all__ = ["MANY_ROWS", "Content", "FetchContent", "take_columns", "take_page"]
 
 _PAYLOAD = 2
 _SIZE = 3
+MANY_ROWS = 8
+"""From this many rows on, conversion by column is faster."""
 
 
 class Content(NamedTuple):
@@ -49,6 +52,10 @@ def take_page(
     Args:
         fetch: called for rows whose payload is None; None if the query withholds nothing.
     """
+    if isinstance(found, list) and len(found) >= MANY_ROWS:
+        columns = list(zip(*found[: limits.max_rows], strict=True))
+        if page := take_columns(columns, make, limits):
+            return page, len(page)
     rows: list[JournalRow] = []
     used, room = 0, limits.max_bytes
     small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
@@ -65,6 +72,21 @@ def take_page(
         if content is not None:
             rows.append(_checked(raw, content, make, limits))
     return rows, used
+
+
+def take_columns(
+    columns: Sequence[Sequence[Any]], make: RowMaker, limits: PageLimits
+) -> list[JournalRow] | None:
+    """Return what `take_page` would, from the columns of its rows; None if any row is unusual."""
+    sizes = columns[_SIZE]
+    if not isinstance(make, RowMapper) or not all(columns[_PAYLOAD]) or not all(sizes):
+        return None
+    if max(sizes) > min(limits.event.payload_bytes, limits.event.metadata_bytes):
+        return None
+    count = min(limits.max_rows, len(sizes))
+    if sum(sizes) > limits.max_bytes:
+        count = max(1, min(count, bisect_right(list(accumulate(sizes)), limits.max_bytes)))
+    return make.of_columns([column[:count] for column in columns])
 
 
 def _selected(raw: RawRow) -> Content:

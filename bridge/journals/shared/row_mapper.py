@@ -10,7 +10,7 @@ Conversion never raises: a value that no event can hold gives an `UnreadableRow`
 
 import json
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache, partial
@@ -30,10 +30,10 @@ __all__ = [
     "SORT_KEY",
     "RawRow",
     "RowMaker",
+    "RowMapper",
     "distinct_tags",
     "manifest",
     "metadata_parser",
-    "row_maker",
     "tag_parser",
     "usable_id",
 ]
@@ -68,17 +68,22 @@ _PLAIN = r'"([^"\\\x00-\x1f]+)"'  # a JSON string that is not empty and has no e
 _ONE_PLAIN_MEMBER = re.compile(rf"\{{{_PLAIN}: ?{_PLAIN}\}}")
 
 
-def row_maker(layout: Layout) -> RowMaker:
-    """Return the converter for raw rows of a layout."""
-    tags_of = _cached(tag_parser(layout))
-    metadata_of = metadata_parser(layout)
-    typed_payload = layout.typed_payload
-    content_type, stores_type = layout.content_type, layout.content_type_column is not None
+class RowMapper:
+    """The `RowMaker` of a layout, which can also convert many ordinary rows at once."""
 
-    def make(raw: RawRow, payload: bytes | None) -> JournalRow:
+    def __init__(self, layout: Layout) -> None:
+        self._tags_of = _cached(tag_parser(layout))
+        self._metadata_of = metadata_parser(layout)
+        self._typed_payload = layout.typed_payload
+        self._stores_type = layout.content_type_column is not None
+        self._content_type = layout.content_type
+
+    def __call__(self, raw: RawRow, payload: bytes | None) -> JournalRow:
+        """Convert any row."""
         pid, number, tags, timestamp, metadata = raw[0], raw[1], raw[4], raw[5], raw[8]
-        event_type = manifest(payload) if typed_payload else raw[6]
-        media_type, key = raw[7] if stores_type else raw[7] or content_type, raw[SORT_KEY:]
+        event_type = manifest(payload) if self._typed_payload else raw[6]
+        media_type = raw[7] if self._stores_type else raw[7] or self._content_type
+        key = raw[SORT_KEY:]
         try:
             if (
                 type(number) is int is type(timestamp)
@@ -86,17 +91,49 @@ def row_maker(layout: Layout) -> RowMaker:
                 and ((pid.isascii() and len(pid) <= MAX_ID_BYTES) or usable_id(pid) is pid)
                 and not pid.startswith(STAND_IN_PREFIX)
             ):
-                tags = tags_of(tags) if tags else ()
-                metadata = metadata_of(metadata) if metadata else ()
+                tags = self._tags_of(tags) if tags else ()
+                metadata = self._metadata_of(metadata) if metadata else ()
                 return new_row(
                     (pid, number, payload, tags, timestamp, event_type, media_type, metadata, key)
                 )
         except BAD_VALUE:
             pass  # the checks below name the column
         row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), key)
-        return _checked_row(raw, row, tags_of, metadata_of)
+        return _checked_row(raw, row, self._tags_of, self._metadata_of)
 
-    return make
+    def of_columns(self, columns: Sequence[Sequence[Any]]) -> list[JournalRow] | None:
+        """Convert the columns of raw rows that have payloads; None if any row is unusual."""
+        ids, numbers, payloads, _, tags, times, event_types, media_types, metadata = columns[
+            :SORT_KEY
+        ]
+        try:
+            if not (
+                {*map(type, numbers), *map(type, times)} == {int}
+                and min(numbers) >= 0
+                and max(numbers) < 2**63
+                and _are_usable_ids(ids)
+            ):
+                return None
+            tags_of = {text: self._tags_of(text) if text else () for text in set(tags)}
+            pairs = [self._metadata_of(text) if text else () for text in metadata]
+        except BAD_VALUE:
+            return None
+        if self._typed_payload:
+            may_have_type = b'"_' in b"".join(payloads)
+            event_types = list(map(manifest, payloads)) if may_have_type else [None] * len(ids)
+        if not self._stores_type:
+            media_types = [one or self._content_type for one in media_types]
+        keys = zip(*columns[SORT_KEY:], strict=True) if columns[SORT_KEY:] else [()] * len(ids)
+        parsed = (map(tags_of.get, tags), times, event_types, media_types, pairs, keys)
+        return list(map(new_row, zip(ids, numbers, payloads, *parsed, strict=True)))
+
+
+def _are_usable_ids(ids: Sequence[str]) -> bool:
+    """Return False also in some cases of doubt. Raises one of `BAD_VALUE` for a bad id."""
+    joined = "".join(ids)
+    joined.encode()
+    most_bytes = max(map(len, ids)) * (1 if joined.isascii() else 4)
+    return most_bytes <= MAX_ID_BYTES and STAND_IN_PREFIX not in joined
 
 
 def _checked_row(

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import lru_cache
 
 from bridge.core.model.rows import UnreadableRow
-from bridge.journals.shared.row_mapper import row_maker
+from bridge.journals.shared.row_mapper import RowMapper
 from bridge.layouts import Layout
 
 __all__ = ["TagReader", "tag_reader", "valid_tags"]
@@ -17,7 +17,7 @@ _MAX_CACHED_LENGTH = 1_000
 
 def tag_reader(layout: Layout) -> TagReader:
     """Return the parser for a journal's tags; it gives None for tags that cannot be read."""
-    make = row_maker(layout)
+    make = RowMapper(layout)
 
     def parse(text: str | None) -> tuple[str, ...] | None:
         row = make(("", 0, None, 0, text, 0, None, None, None), None)

@@ -7,7 +7,7 @@ from typing import Final
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import RowEncoder, TopicFacts
 from bridge.errors import shortened
-from bridge.journals.shared.row_mapper import RAW_PREFIX, row_maker
+from bridge.journals.shared.row_mapper import RAW_PREFIX, RowMapper
 from bridge.kafka.factory import topic_names
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 from bridge.layouts.references import SCHEMA, TABLE
@@ -85,4 +85,4 @@ def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalR
         *(time_ms(text(layout.timestamp)) or 0, text(layout.event_type) or None, None, metadata),
     )
     body = None if payload is None else payload.encode(errors="surrogateescape")
-    return row_maker(layout)(raw, body)
+    return RowMapper(layout)(raw, body)

@@ -16,7 +16,7 @@ from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.records import RowEncoder
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import row_maker
+from bridge.journals.shared.row_mapper import RowMapper
 from bridge.kafka.memory.adapters import MemoryTopics
 from bridge.kafka.memory.broker import MemoryBroker
 from bridge.layouts import BRIDGE, THIRD_PARTY_LAYOUTS, TagColumn
@@ -45,7 +45,7 @@ def _raw(**columns):
 
 def _row(layout=_LAYOUT, **columns):
     raw = _raw(**columns)
-    return row_maker(layout)(raw, raw[2])
+    return RowMapper(layout)(raw, raw[2])
 
 
 def _encoded(*rows, max_topics=50):
@@ -134,7 +134,7 @@ def test_an_event_that_exceeds_the_topic_limit_uses_none_of_it():
 def test_an_event_over_a_limit_is_parked_by_its_size(content, reason):
     withheld = _raw(payload=None, size=200_000_005, tags=None)
     rows, used = take_page(
-        [withheld, _raw(number=2)], row_maker(_LAYOUT), lambda _: content, _LIMITS
+        [withheld, _raw(number=2)], RowMapper(_LAYOUT), lambda _: content, _LIMITS
     )
     (row,), topics = _encoded(*rows)
     assert reason in row.problem
@@ -146,7 +146,7 @@ def test_a_page_ends_at_its_byte_budget_and_skips_a_row_that_was_deleted_meanwhi
         _raw(number=1, payload=None, size=4_000),
         *(_raw(number=n, size=4_000) for n in (2, 3)),
     ]
-    rows, used = take_page(found, row_maker(_LAYOUT), lambda _: None, _LIMITS)
+    rows, used = take_page(found, RowMapper(_LAYOUT), lambda _: None, _LIMITS)
     assert ([row.sequence_nr for row in rows], used) == ([2], 2)
 
 
@@ -202,5 +202,31 @@ def test_metadata_of_one_member_is_read_as_any_other_json(name, value, escaped, 
     if escaped:
         text = json.dumps({name: value}, ensure_ascii=False)
     # The space takes it past the shortcut for one plain member.
-    one, other = (row_maker(layout)(_raw(metadata=m), b"{}") for m in (text, f" {text}"))
+    one, other = (RowMapper(layout)(_raw(metadata=m), b"{}") for m in (text, f" {text}"))
     assert (type(one), one) == (type(other), other)
+
+
+_ODD_VALUES = [
+    *(("pid", value) for value in (None, 7, "ä", "ä" * 1_025, "\udc80", f"{STAND_IN_PREFIX}x")),
+    *(("number", value) for value in (None, -1, 2**63, True, Decimal(1))),
+    *(("payload", value) for value in (None, b"", b'{"_t": "Placed"}')),
+    *(("size", value) for value in (None, 900, 1_001, 9_999)),
+    *(("tags", value) for value in (None, "{", "a,b")),
+    *(("time", value) for value in (None, 1.5)),
+    *(("content_type", value) for value in ("", "text/x")),
+    *(("metadata", value) for value in ('{"id": "1"}', '{"a": 1, "b": null}', "[1]")),
+]
+
+
+@given(
+    st.sampled_from([_LAYOUT, BRIDGE, THIRD_PARTY_LAYOUTS["actor-ts"]]),
+    st.dictionaries(st.integers(0, 11), st.sampled_from(_ODD_VALUES), max_size=3),
+    st.sampled_from([_LIMITS, replace(_LIMITS, max_bytes=1_000)]),
+)
+def test_conversion_by_column_gives_the_page_of_conversion_by_row(layout, odd, limits):
+    def described(found):
+        rows, used = take_page(found, RowMapper(layout), None, limits)
+        return [(row, getattr(row, "reason", None)) for row in rows], used
+
+    raws = [tuple((_COLUMNS | dict([odd.get(at, ("place", at))])).values()) for at in range(12)]
+    assert described(raws) == described(iter(raws))

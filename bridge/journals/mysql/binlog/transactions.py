@@ -6,8 +6,10 @@ outcome is determined before its first row is returned. A transaction that does 
 read twice: once to its end, and then row by row.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import count, repeat
+from typing import Any
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
@@ -24,7 +26,7 @@ from bridge.journals.mysql.binlog.changes import (
 from bridge.journals.mysql.binlog.evaluation import CommittedRow
 from bridge.journals.mysql.binlog.rows import LoggedRow, RowValues
 from bridge.journals.mysql.binlog.stream import BinlogStream
-from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.page_builder import MANY_ROWS, Content, take_columns, take_page
 from bridge.journals.shared.row_mapper import RawRow, RowMaker
 
 __all__ = ["Step", "Transactions"]
@@ -163,6 +165,10 @@ class Transactions:
         for at, rows in enumerate(inserts):
             if undone.ranges and at in undone:
                 continue
+            if number >= known and (page := self._by_column(rows, before, number)):
+                yield from zip(*page, repeat(taken), count(number + 1), strict=False)
+                number += len(rows)
+                continue
             for logged in rows:
                 number += 1
                 if number <= known:
@@ -179,6 +185,18 @@ class Transactions:
                     raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
                     row = make(raw, raw[_PAYLOAD]) if content is None else self._large(raw, content)
                     yield row, raw[_SIZE], taken, number
+
+    def _by_column(
+        self, rows: Sequence[LoggedRow], before: str, number: int
+    ) -> tuple[list[JournalRow], Sequence[int]] | None:
+        """Return the events and sizes of the rows after `number`; None if any is unusual."""
+        plain = [row[0] for row in rows if not isinstance(row, RowValues) and row[1] is None]
+        if len(plain) < max(len(rows), MANY_ROWS):
+            return None
+        keys = [before] * len(rows), range(number + 1, number + 1 + len(rows))
+        columns: list[Sequence[Any]] = [*zip(*plain, strict=True), *keys]
+        events = take_columns(columns, self._make, self._limits)
+        return (events, columns[_SIZE]) if events and len(events) == len(rows) else None
 
     def _large(self, raw: RawRow, content: Content) -> JournalRow:
         [row], _ = take_page([raw], self._make, lambda _: content, self._limits)

@@ -7,6 +7,7 @@ the rows were read.
 """
 
 import time
+from weakref import WeakSet
 
 from bridge.errors import UnavailableError
 from bridge.journals.mysql.db.session import MysqlSession
@@ -23,6 +24,9 @@ FLUSH_LIMIT_S = 30.0
 """Far above `innodb_flush_log_at_timeout`, whose default is one second."""
 
 _PAUSE_S = 0.001
+
+_forcing: WeakSet[MysqlSession] = WeakSet()
+"""The sessions whose last barrier had to force a flush."""
 
 
 def log_positions(session: MysqlSession) -> tuple[int, int] | None:
@@ -49,8 +53,12 @@ def make_durable(session: MysqlSession, relay: tuple[str, str]) -> None:
         _commit_something(session, relay)
         return
     wanted, flushed = positions
-    if flushed >= wanted or _await_flush(session, wanted, FORCE_FLUSH_AFTER_S):
+    # A lone writer's commit is flushed only by its next one. Then waiting would be in vain again.
+    waits = session not in _forcing
+    if flushed >= wanted or (waits and _await_flush(session, wanted, FORCE_FLUSH_AFTER_S)):
+        _forcing.discard(session)
         return
+    _forcing.add(session)
     _commit_something(session, relay)
     if not _await_flush(session, wanted, FLUSH_LIMIT_S):
         raise UnavailableError(

@@ -1,6 +1,7 @@
 """Build pages from statements that withhold large values, and fetch those one by one."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from operator import add
 from typing import Any
 
 from bridge.core.model.limits import EventLimits
@@ -11,10 +12,14 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements, load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.page_builder import Content, take_columns, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
 
 __all__ = ["RowFetcher", "decoded", "reading_statements"]
+
+_SIZE = 3
+_TEXTS = (4, 6, 7, 8)
+"""The indexes of tags, event type, content type and metadata in a raw row."""
 
 
 def reading_statements(
@@ -71,23 +76,18 @@ class RowFetcher:
         self, found: Sequence[RawRow], make: RowMaker, limits: PageLimits
     ) -> tuple[list[JournalRow], int]:
         inline = self._sql.inline_bytes
+        raw = _inline_columns(found, inline) if found else None
+        if raw and (page := take_columns(raw, make, limits)):
+            return page, len(page)
         content: Content | None = None
 
         def raw_rows() -> Iterator[RawRow]:
             nonlocal content
             for row in found:
                 pid, nr, payload, size, tags, time, kind, media, metadata = row[:SORT_KEY]
-                texts = 0
-                # Spelled out, because this runs for every event.
-                if tags is not None:
-                    texts, tags = len(tags), tags.decode("utf-8", "surrogateescape")
-                if kind is not None:
-                    texts, kind = texts + len(kind), kind.decode("utf-8", "surrogateescape")
-                if media is not None:
-                    texts, media = texts + len(media), media.decode("utf-8", "surrogateescape")
-                if metadata is not None:
-                    texts += len(metadata)
-                    metadata = None if metadata == b"{}" else decoded(metadata)
+                texts = sum(map(len, filter(None, (tags, kind, media, metadata))))
+                tags, kind, media = decoded(tags), decoded(kind), decoded(media)
+                metadata = None if metadata == b"{}" else decoded(metadata)
                 if size > inline or texts > inline:  # withheld, or truncated
                     payload, content = None, self._content(row, limits.event)
                     size, texts = content[:2] if content else (0, 0)
@@ -113,3 +113,20 @@ class RowFetcher:
             return None
         payload_bytes, text_bytes, payload, *texts = found[0]
         return Content(int(payload_bytes), int(text_bytes), payload, *map(decoded, texts))
+
+
+def _inline_columns(found: Sequence[RawRow], inline: int) -> list[Sequence[Any]] | None:
+    """Return the columns of raw rows; None if a value was withheld or truncated."""
+    raw: list[Sequence[Any]] = list(zip(*found, strict=True))
+    text_bytes = [0] * len(found)
+    for at in _TEXTS:
+        texts = {data: decoded(data) for data in set(raw[at])}
+        if at == _TEXTS[-1] and b"{}" in texts:
+            texts[b"{}"] = None
+        if any(texts):
+            text_bytes = list(map(add, text_bytes, [len(data or b"") for data in raw[at]]))
+        raw[at] = list(map(texts.get, raw[at]))
+    if max(raw[_SIZE]) > inline or max(text_bytes) > inline:
+        return None
+    raw[_SIZE] = list(map(add, map(add, raw[_SIZE], text_bytes), map(len, raw[0])))
+    return raw

@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
-from bridge.journals.shared.row_mapper import RowMaker, row_maker
+from bridge.journals.shared.row_mapper import RowMaker, RowMapper
 from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn
 
 __all__ = [
@@ -102,7 +102,7 @@ class MysqlTable:
     @property
     def row_maker(self) -> RowMaker:
         """The converter for raw rows of the reading statements."""
-        return row_maker(self.layout)
+        return RowMapper(self.layout)
 
 
 def quoted(name: str) -> str:

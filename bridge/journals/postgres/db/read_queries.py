@@ -20,7 +20,7 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     with_parameters,
 )
-from bridge.journals.shared.row_mapper import RawRow, row_maker
+from bridge.journals.shared.row_mapper import RawRow, RowMaker, RowMapper
 
 __all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition"]
 
@@ -66,7 +66,7 @@ class ReadQueries:
         fitting = max(1024, 4 * limits.max_bytes // limits.max_rows)
         self.inline_bytes = min(fitting, limits.event.payload_bytes, limits.event.metadata_bytes)
         self._inline = {"inline_bytes": self.inline_bytes}
-        self.row_maker = row_maker(table.layout)
+        self.row_maker: RowMaker = RowMapper(table.layout)
         if codec is not None:
             self.row_maker = decoding(self.row_maker, codec, text_payload=not table.layout.binary)
         self._content = ContentColumns(table.layout, as_bytes=codec is not None)

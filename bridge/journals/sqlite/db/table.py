@@ -6,7 +6,7 @@ from functools import cached_property
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.row_mapper import RowMaker, row_maker
+from bridge.journals.shared.row_mapper import RowMaker, RowMapper
 from bridge.journals.sqlite.db.column_sql import expressions, quoted
 from bridge.layouts import LAYOUTS, Layout
 
@@ -65,7 +65,7 @@ class SqliteTable:
     @property
     def row_maker(self) -> RowMaker:
         """The converter for raw rows of the reading statements."""
-        return row_maker(self.layout)
+        return RowMapper(self.layout)
 
     def sql(self, file: str, name: str, **values: str) -> str:
         """Return a statement of this package with the journal's names and `values` filled in."""
