@@ -182,6 +182,7 @@ class SimShards:
             owner=self.owner,
             limits=BatchLimits(6, 100_000, 4),
             poll_interval_ms=100,
+            poll_growth=2,  # each empty poll takes one of the world's steps
             on_inversion="late" if self.late else "stop",
             start_limit_ms=8_000,
             witness_period_ms=1_000,

@@ -39,6 +39,7 @@ __all__ = [
     "Stop",
     "Superseded",
     "TopicsMatch",
+    "TopicsPending",
     "Verdict",
     "WaitUntil",
     "WitnessRenewed",
@@ -90,12 +91,14 @@ class AttachJournal:
 class CheckTopics:
     """Check that topics are unchanged since first use, and fetch release requests.
 
-    With `fresh` there is no cursor, so no tag topic may hold records.
+    With `fresh` there is no cursor, so no tag topic may hold records. With `may_defer` the reader
+    may only begin the check, and report `TopicsPending`.
     """
 
     generation: int
     stored: tuple[TopicIdentity, ...]
     fresh: bool
+    may_defer: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,6 +238,11 @@ class TopicsMatch:
 
 
 @dataclass(frozen=True, slots=True)
+class TopicsPending:
+    """The check runs beside the reader. The next `CheckTopics` waits for its outcome."""
+
+
+@dataclass(frozen=True, slots=True)
 class PageRead(Generic[R]):
     """The encoded rows of a page; see :class:`bridge.core.model.rows.Page`.
 
@@ -315,6 +323,7 @@ Outcome = (
     | CursorRead
     | Attached
     | TopicsMatch
+    | TopicsPending
     | PageRead[R]
     | ParkedRead[R]
     | WitnessRenewed

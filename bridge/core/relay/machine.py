@@ -13,7 +13,6 @@ from dataclasses import replace
 from enum import Enum, auto
 from typing import Generic, TypeVar
 
-from bridge.core.model.backoff import Backoff
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.positions import Position
 from bridge.core.model.restore_digests import is_witnessed
@@ -43,6 +42,7 @@ from bridge.core.relay.effects import (
     Stop,
     Superseded,
     TopicsMatch,
+    TopicsPending,
     Verdict,
     WaitUntil,
     WitnessRenewed,
@@ -50,6 +50,7 @@ from bridge.core.relay.effects import (
 from bridge.core.relay.parked_entities import ParkingEncoder, ReleaseQueue
 from bridge.core.relay.resharding import unfinished
 from bridge.core.relay.settings import RelaySettings, RelayStats
+from bridge.core.relay.timers import Timers
 from bridge.errors import BridgeError, FencedError, OperatorError
 
 __all__ = [
@@ -66,8 +67,6 @@ __all__ = [
 R = TypeVar("R")
 
 _READER_WAIT_MS = 1_000.0  # the longest single wait for the reader; its outcome ends the wait
-_IDLE_POLL_FIRST_MS = 1.0
-"""The pause after the first empty poll; short, so that a trickle of rows has low latency."""
 
 
 class Phase(Enum):
@@ -174,7 +173,7 @@ class RelayMachine(Generic[R]):
         self._settings = settings
         self._encoder = encoder
         self.accumulator: Accumulator[R] = Accumulator(settings, encoder)
-        self._timers = _Timers(settings, now_ms)
+        self._timers = Timers(settings, now_ms)
         self._releases = ReleaseQueue()
         self._phase = Phase.OPENING
         self.stats = RelayStats()
@@ -219,6 +218,7 @@ class RelayMachine(Generic[R]):
         self._move(event)
         self._generation += 1
         self._reading = None
+        self._timers.forget_pending_check()
         self.accumulator.reset()
         self._releases.forget_answers()
         self._read_position = None
@@ -293,7 +293,7 @@ class RelayMachine(Generic[R]):
         if self._has_read_enough():
             self._stop_with(self.accumulator.halt or self._not_caught_up())
             return Stop(self._exit_error)
-        return WaitUntil(now_ms + _READER_WAIT_MS if self._reading else self._timers.poll_at_ms)
+        return WaitUntil(now_ms + _READER_WAIT_MS if self._reading else self._timers.wake_at_ms)
 
     def _reader_work(self, now_ms: float) -> ReaderEffect | None:
         cursor = self._held_cursor()
@@ -391,6 +391,8 @@ class RelayMachine(Generic[R]):
                 self._attached(outcome, now_ms)
             case CheckTopics(), TopicsMatch():
                 self._topics_match(outcome, now_ms)
+            case CheckTopics(may_defer=True), TopicsPending():
+                self._timers.topics_pending(now_ms)
             case ReadPage(), PageRead():
                 self._page_read(effect, outcome, now_ms)
             case ReadParked(), ParkedRead():
@@ -558,85 +560,6 @@ class RelayMachine(Generic[R]):
     def _pause(self, now_ms: float) -> None:
         self._failures += 1
         self._retry_at_ms = now_ms + self._settings.retry.delay_ms(self._failures)
-
-
-class _Timers:
-    """Schedules the reader thread's work: polls, topic checks and witness renewals.
-
-    Attributes:
-        poll_at_ms: the time of the next poll.
-    """
-
-    def __init__(self, settings: RelaySettings, now_ms: float) -> None:
-        self._settings = settings
-        self._topics_at_ms = self._witness_at_ms = self.poll_at_ms = now_ms
-        self._witness_used = False
-        self._empty_polls = 0
-        self._checking: Cursor | None = None
-        self._matched: Cursor | None = None
-
-    def due(
-        self, now_ms: float, generation: int, cursor: Cursor, topics: tuple[TopicIdentity, ...]
-    ) -> CheckTopics | RenewWitness | None:
-        """Return the effect that is due before the next page, if any."""
-        if now_ms >= self._topics_at_ms:
-            return CheckTopics(generation, topics, fresh=False)
-        if self._witness_used and now_ms >= self._witness_at_ms:
-            return RenewWitness(generation, cursor.identity)
-        return None
-
-    def attached(self, now_ms: float, *, resumed: bool) -> None:
-        """Schedule an immediate poll after attaching the journal.
-
-        Args:
-            resumed: the witness is not the one that this relay wrote last, so renew it before the
-                first page. Otherwise relays that live for less than a period would never renew it,
-                and any later copy of the database would pass the check.
-        """
-        self._witness_used = resumed
-        self.poll_at_ms = now_ms
-        self._witness_at_ms = now_ms + (0 if resumed else self._settings.witness_period_ms)
-
-    def checking_topics(self, cursor: Cursor | None) -> None:
-        """Record the cursor at the start of a topic check; a topic may vanish during the check."""
-        self._checking = cursor
-
-    def topics_match(self, now_ms: float) -> None:
-        """Record that all topics were unchanged at the start of the check."""
-        self._topics_at_ms = now_ms + self._settings.topics_period_ms
-        self._matched = self._checking
-
-    def witness_renewed(self, now_ms: float) -> None:
-        """Record a new witness, which no cursor names yet."""
-        self._witness_at_ms = now_ms + self._settings.witness_period_ms
-        self._witness_used = False
-
-    def committed(self, rows: int, named: JournalIdentity, current: JournalIdentity) -> None:
-        """Record a commit of `rows` rows whose cursor has the identity `named`."""
-        self._witness_used = self._witness_used or (rows > 0 and named == current)
-
-    def rows_read(self) -> None:
-        """Record a poll with rows; the next may follow at once."""
-        self._empty_polls = 0
-
-    def nothing_read(self, now_ms: float) -> None:
-        """Record an empty poll, and back off up to the poll interval."""
-        self._empty_polls += 1
-        pause = Backoff(_IDLE_POLL_FIRST_MS, self._settings.poll_interval_ms)
-        self.poll_at_ms = now_ms + pause.delay_ms(self._empty_polls)
-
-    def with_unchecked_range(self, error: OperatorError, cursor: Cursor | None) -> OperatorError:
-        """Add the range published since the last topic check: a deleted topic drops it silently."""
-        matched = self._matched
-        if cursor is None or matched is None:
-            return error
-        rows = cursor.rows - matched.rows
-        return OperatorError(
-            f"{error.what}; {rows} rows were published since all topics last matched, from "
-            f"position {matched.position} to {cursor.position}",
-            error.hint,
-            code=error.code,
-        )
 
 
 def _start_position(

@@ -1,6 +1,6 @@
 """Performs the state machine's reader effects: reads the shard's rows and encodes them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 
@@ -22,12 +22,13 @@ from bridge.core.relay.effects import (
     ReadParked,
     RenewWitness,
     TopicsMatch,
+    TopicsPending,
     Verdict,
     WitnessRenewed,
 )
 from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord, RowEncoder
+from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.journals.ports.journal import JournalReader
@@ -37,6 +38,7 @@ from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import EventCopies, RowFilter, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
+from bridge.relay.shard.topic_watch import TopicObservation, TopicWatch
 
 __all__ = ["ShardOutput", "ShardReader"]
 
@@ -64,9 +66,15 @@ class ShardOutput:
     routing: Routing | None = None
     schema_ids: SchemaIds | None = None
 
-    def check_topics(self, stored: Sequence[TopicIdentity], *, fresh: bool) -> None:
+    def check_topics(
+        self,
+        stored: Sequence[TopicIdentity],
+        found: Mapping[str, TopicFacts] | None = None,
+        *,
+        fresh: bool,
+    ) -> None:
         """Check a cursor's topics as `TopicCatalog.check` does, and adopt their current limits."""
-        self.parking.update_topics(self.catalog.check(stored, fresh=fresh))
+        self.parking.update_topics(self.catalog.check(stored, found, fresh=fresh))
 
     def encode(
         self, found: Sequence[JournalRow], now_ms: int
@@ -107,6 +115,7 @@ class ShardReader:
         self._copies = state.copies
         self._shard = shard
         self._hanging = hanging
+        self._watch = TopicWatch(self._observe, runtime)
         self._wall_ms = runtime.wall_ms
         self._row_filter = row_filter
 
@@ -143,6 +152,7 @@ class ShardReader:
             self._schema_ids.close()
 
     def _attach(self, effect: AttachJournal) -> Attached:
+        self._watch.take()  # it may be reading the parked entities
         self._output.catalog.forget()
         if (cursor := effect.cursor) is None:
             self._require_siblings_accept(effect.sibling)
@@ -177,26 +187,40 @@ class ShardReader:
                 if sibling is None or sibling.identity == before.identity:
                     raise
 
-    def _check_topics(self, effect: CheckTopics) -> TopicsMatch | Failed:
+    def _check_topics(self, effect: CheckTopics) -> TopicsMatch | TopicsPending | Failed:
+        if effect.may_defer:
+            self._watch.start(effect)
+            return TopicsPending()
+        seen = self._watch.take()
+        if seen is not None and seen.check.generation != effect.generation:
+            seen = None
         try:
-            self._output.check_topics(effect.stored, fresh=effect.fresh)
+            stored, facts = (seen.check.stored, seen.facts) if seen else (effect.stored, None)
+            self._output.check_topics(stored, facts, fresh=effect.fresh)
         except OperatorError:  # perhaps caused by records of a shard that has just started
             if not self._is_overtaken(effect):
                 raise
         else:
             if not self._is_overtaken(effect):
-                if (open_ := self._hanging.found(self._written_to(effect))) is not None:
+                open_ = seen.hanging if seen else self._hanging.found(self._written_to(effect))
+                if open_ is not None:
                     return Failed(Verdict.NEW_PRODUCER, open_)
-                return TopicsMatch(self._requests(effect))
+                ledger = seen.ledger if seen else self._parked.follow()
+                return TopicsMatch(self._requests(effect, ledger))
         begun = UnavailableError("another shard of the journal has just started")
         return Failed(Verdict.NEW_PRODUCER, begun)
+
+    def _observe(self, effect: CheckTopics) -> TopicObservation:
+        facts, ledger = self._output.catalog.describe(effect.stored), self._parked.follow()
+        return TopicObservation(
+            effect, facts, self._hanging.found(self._written_to(effect)), ledger
+        )
 
     def _written_to(self, effect: CheckTopics) -> tuple[TopicIdentity, ...]:
         """Return the cursor's topics and the parked topic, which every producer writes to once."""
         return tuple(dict.fromkeys((*effect.stored, self._output.parking.state_topic)))
 
-    def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
-        ledger = self._parked.follow()
+    def _requests(self, effect: CheckTopics, ledger: ParkedLedger) -> tuple[ReleaseRequest, ...]:
         requests = tuple(ledger.requests.values())
         if self._schema_ids:
             self._schema_ids.refresh()

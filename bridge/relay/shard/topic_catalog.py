@@ -117,8 +117,21 @@ class TopicCatalog:
         found = (self._facts.get(name) for name in names)
         return [TopicIdentity(f.name, f.topic_id, f.partitions) for f in found if f is not None]
 
-    def check(self, stored: Sequence[TopicIdentity], *, fresh: bool) -> Mapping[str, TopicFacts]:
+    def describe(self, stored: Sequence[TopicIdentity]) -> Mapping[str, TopicFacts]:
+        """Query the facts that `check` needs; any thread may call it."""
+        return self._admin.facts(dict.fromkeys([*(t.name for t in stored), *self._compacted]))
+
+    def check(
+        self,
+        stored: Sequence[TopicIdentity],
+        found: Mapping[str, TopicFacts] | None = None,
+        *,
+        fresh: bool,
+    ) -> Mapping[str, TopicFacts]:
         """Check that topics are unchanged since first use, and refresh their limits.
+
+        Args:
+            found: the result of `describe`, if it was called already.
 
         Returns:
             The facts of these topics, internal ones included.
@@ -128,7 +141,7 @@ class TopicCatalog:
                 cursor (`fresh`) and a tag topic already holds records.
             SetupError: a topic's cleanup policy would lose records.
         """
-        found = self._admin.facts(dict.fromkeys([*(t.name for t in stored), *self._compacted]))
+        found = self.describe(stored) if found is None else found
         for topic in stored:
             require_same_topic(topic, found.get(topic.name))
         for name, facts in found.items():

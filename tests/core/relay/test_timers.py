@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from bridge.core.relay.effects import (
     AttachJournal,
     CheckTopics,
@@ -11,10 +13,12 @@ from bridge.core.relay.effects import (
     RenewWitness,
     Superseded,
     TopicsMatch,
+    TopicsPending,
     Verdict,
     WaitUntil,
     WitnessRenewed,
 )
+from bridge.errors import OperatorError
 from tests.core.relay.harness import (
     TOPIC,
     Harness,
@@ -51,12 +55,12 @@ def test_a_checkpoint_is_committed_without_rows() -> None:
 
 def test_polls_of_an_idle_journal_back_off_to_the_interval_and_reset() -> None:
     harness, pauses = Harness(poll_interval_ms=20).start(), list[float]()
-    for _ in range(7):
+    for _ in range(19):
         harness.read(page(end=0, drained=True))
         before = harness.now
         harness.rest()
         pauses.append(harness.now - before)
-    assert pauses == [1, 2, 4, 8, 16, 20, 20]
+    assert pauses == pytest.approx([*(1.2**polls for polls in range(17)), 20, 20])
     harness.read(page(row(1), drained=True))
     reading = harness.expect(ReadPage)
     harness.publish()
@@ -74,7 +78,33 @@ def test_topics_are_compared_periodically_with_all_that_were_used() -> None:
     harness = Harness(topics_period_ms=3_000).start()
     publish_one(harness, 1)
     harness.now += 3_000
-    assert harness.expect(CheckTopics) == CheckTopics(0, (TOPIC,), fresh=False)
+    assert harness.expect(CheckTopics) == CheckTopics(0, (TOPIC,), fresh=False, may_defer=True)
+
+
+def test_rows_are_read_beside_a_topic_check_until_its_outcome_is_due() -> None:
+    harness = Harness(topics_period_ms=3_000).start()
+    harness.now += 3_000
+    harness.do(CheckTopics, TopicsPending())
+    publish_one(harness, 1)
+    harness.now += 200
+    check = harness.expect(CheckTopics)
+    assert not check.may_defer
+    harness.answer(check, TopicsMatch())
+    harness.now += 3_000
+    harness.do(CheckTopics, replace(failed(Verdict.STOP), error=OperatorError("recreated")))
+    harness.do(ConfirmFencing, Superseded(None))
+    # The row was published after the brokers had answered.
+    assert "1 rows were published since all topics last matched" in harness.stopped().error.what
+
+
+def test_a_long_poll_interval_does_not_delay_the_outcome_of_a_topic_check() -> None:
+    harness = Harness(poll_interval_ms=60_000, poll_growth=60_000, topics_period_ms=3_000).start()
+    for _ in range(2):
+        harness.now += 1
+        harness.read(page(end=0, drained=True))
+    harness.now += 3_000
+    harness.do(CheckTopics, TopicsPending())
+    assert harness.expect(WaitUntil).at_ms == harness.now + 200
 
 
 def test_topics_that_cannot_be_compared_are_compared_again_before_anything_is_read() -> None:
@@ -82,7 +112,7 @@ def test_topics_that_cannot_be_compared_are_compared_again_before_anything_is_re
     harness.now += 3_000
     harness.do(CheckTopics, failed(Verdict.RETRY))
     harness.rest()
-    harness.do(CheckTopics, TopicsMatch())
+    assert not harness.do(CheckTopics, TopicsMatch()).may_defer
     assert harness.expect(ReadPage).position == at(0)
 
 

@@ -1,5 +1,6 @@
 """A shard's topic check notices other shards and release requests."""
 
+import threading
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import cast
@@ -9,7 +10,14 @@ import pytest
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.parking import ReleaseRequest
 from bridge.core.model.sharding import Shard
-from bridge.core.relay.effects import CheckTopics, Failed, Outcome, TopicsMatch, Verdict
+from bridge.core.relay.effects import (
+    CheckTopics,
+    Failed,
+    Outcome,
+    TopicsMatch,
+    TopicsPending,
+    Verdict,
+)
 from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
@@ -100,3 +108,35 @@ def test_a_release_uses_the_limits_that_were_set_before_its_request() -> None:
     assert isinstance(outcome, TopicsMatch)
     assert len(outcome.requests) == 1
     assert catalog.usable([topic.name])[topic.name] == replace(topic, max_message_bytes=20_000)
+
+
+class _Held(MemoryTopics):
+    """Responds to other threads only when it is told to."""
+
+    def __init__(self, broker):
+        super().__init__(broker, 2)
+        self.go_on, self.queries = threading.Event(), 0
+
+    def facts(self, names):
+        if threading.current_thread() is not threading.main_thread():
+            self.go_on.wait(60)
+        self.queries += 1
+        return super().facts(names)
+
+
+@pytest.mark.parametrize(("generation", "queries"), [(0, 1), (1, 2)])
+def test_a_deferred_check_leaves_the_reader_free_and_still_finds_a_deleted_topic(
+    generation, queries
+):
+    """After a restart, which begins a generation, the earlier responses do not count."""
+    broker = MemoryBroker()
+    held = _Held(broker)
+    topic = held.ensure(["shop.red"])["shop.red"]
+    catalog = TopicCatalog(held, _NAMES, "shop--", 50, 2)
+    reader = _reader(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), None)
+    stored, held.queries = (TopicIdentity(topic.name, topic.topic_id, 2),), 0
+    assert reader.perform(CheckTopics(0, stored, False, may_defer=True)) == TopicsPending()
+    broker.delete_topic(topic.name)
+    held.go_on.set()
+    outcome = reader.perform(CheckTopics(generation, stored, False))
+    assert (outcome.error.code, held.queries) == ("topic-changed", queries)
