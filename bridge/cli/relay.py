@@ -28,11 +28,11 @@ __all__ = ["relay"]
 @pass_state
 def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
     """Publish a journal's events until SIGTERM or SIGINT."""
-    from bridge.relay.process.memory_tuning import disable_fastbins
+    from bridge.relay.process.memory_tuning import tune_relay
 
     stop = StopRequest()
     stop.listen()
-    disable_fastbins()
+    tune_relay()
     with logged_end():
         name = state.journal(journal)
         if until_caught_up:

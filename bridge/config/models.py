@@ -64,11 +64,14 @@ class Kafka(Section):
         properties: extra librdkafka properties as strings, except those that the guarantees depend
             on. Includes the values read from `property_files`.
         property_files: property → file that holds its value. Never show these values.
+        publisher: the client that writes the relay's transactions. `auto` is `bulk`, unless a
+            property needs `librdkafka`.
     """
 
     bootstrap_servers: BootstrapServers
     properties: Mapping[str, str] = {}
     property_files: Mapping[str, Annotated[Path, Field(strict=False)]] = {}
+    publisher: Literal["auto", "bulk", "librdkafka"] = "auto"
 
     @model_validator(mode="before")
     @classmethod

@@ -7,12 +7,13 @@ import json
 from collections.abc import Iterable, Sequence
 from datetime import date
 from functools import lru_cache
-from itertools import chain
-from operator import itemgetter
-from typing import NamedTuple
+from itertools import chain, repeat
+from operator import add, attrgetter
+from typing import Any, NamedTuple
 
 from bridge.core.model.murmur2 import murmur2
 from bridge.core.model.rows import JournalRow
+from bridge.envelope.record_bytes import VARINTS, SmallKeyCache, framed
 
 __all__ = [
     "APPENDED_HEADER_BYTES",
@@ -24,7 +25,6 @@ __all__ = [
     "TIME_INDEX",
     "TRANSACTION_HEADER",
     "TYPE_INDEX",
-    "Entity",
     "Envelope",
     "Header",
     "HeaderFactory",
@@ -77,11 +77,12 @@ APPENDED_HEADER_BYTES = 2 * HEADER_FRAME + sum(
 """The maximum size of the headers that are added after a record's size was checked."""
 
 _MAX_ENTITIES = 50_000
-"""Size of the cache of keys and hashes: a hash costs as much as the rest of the envelope."""
+"""Size of the cache of hashes: a hash costs as much as the rest of the envelope."""
 
 _MAX_KINDS = 10_000
 _MAX_KIND_BYTES = 2_000
 _MAX_NAMES = 64
+_HAS_NUL = attrgetter("has_nul")
 _OWN_PREFIXES = ("ce_", "bridge_")
 _DAY_MS = 86_400_000
 _EPOCH_ORDINAL = date(1970, 1, 1).toordinal()
@@ -97,26 +98,43 @@ class HeaderNameError(ReservedHeaderError):
     """An event's metadata has a name with U+0000, which the Kafka client cannot send."""
 
 
-# Plain tuples, which Python unpacks twice as fast as named ones.
+class Kind(NamedTuple):
+    """The headers that events of equal type, content type and tags share.
 
-Entity = tuple[bytes, int, Header, Header, bool]
-"""Shared by the records of one persistence id: the key, Kafka's hash of it (non-negative), the
-headers ``ce_subject`` and ``ce_partitionkey``, and whether the id holds U+0000."""
+    Attributes:
+        rest: those after ``ce_partitionkey``.
+        size: an upper bound for all headers, without persistence ids and metadata.
+        headers: their number, without metadata.
+        middle: the bytes between the values of ``ce_id`` and ``ce_subject``.
+        end: `rest` in bytes.
+    """
 
-Kind = tuple[Header, tuple[Header, ...], int, bool]
-"""Shared by events of equal type, content type and tags: ``ce_type``, the remaining headers, their
-size, and whether a value holds U+0000.
-"""
-
-_HAS_NUL = itemgetter(-1)
+    type_header: Header
+    rest: tuple[Header, ...]
+    size: int
+    has_nul: bool
+    headers: int
+    middle: bytes
+    end: bytes
 
 
 class HeaderParts(NamedTuple):
-    """For each of some rows, the cached parts of its headers, and an upper bound on their size."""
+    """For each of some rows: its key, the key's hash, its kind, and the size of its headers."""
 
-    entities: list[Entity]
+    keys: list[bytes]
+    hashes: list[int]
     kinds: list[Kind]
     sizes: list[int]
+
+
+class _KeyHashes(dict[str, int]):
+    """Kafka's hash of each persistence id, without its sign."""
+
+    def __missing__(self, persistence_id: str) -> int:
+        if len(self) >= _MAX_ENTITIES:
+            self.clear()
+        self[persistence_id] = found = murmur2(persistence_id.encode()) & 0x7FFFFFFF
+        return found
 
 
 class HeaderFactory:
@@ -124,53 +142,48 @@ class HeaderFactory:
 
     def __init__(self, source: str) -> None:
         self._source = ("ce_source", source)
-        self._entity = lru_cache(_MAX_ENTITIES)(_entity)
+        self._hashes = _KeyHashes()
         self._kinds: dict[tuple[str | None, str | None, tuple[str, ...]], Kind] = {}
         self._second_text = lru_cache(_MAX_KINDS)(_second_text)
         self._name_size = lru_cache(_MAX_NAMES)(_name_size)
+        self._framed_name = lru_cache(_MAX_NAMES)(framed)
         self._last_time = (0, self._time(0))
 
     def envelope(self, row: JournalRow) -> "Envelope":
         """Return a row's key and headers. Raises UnicodeEncodeError or ReservedHeaderError."""
-        entity = self._entity(row.persistence_id)
-        kind_key = (row.event_type, row.content_type, row.tags)
+        key, kind_key = row.persistence_id.encode(), (row.event_type, row.content_type, row.tags)
         kind = self._kinds.get(kind_key) or self._kind(kind_key)
-        [headers] = self.headers((row,), (entity,), (kind,))
-        key, key_hash, _, _, nul_in_id = entity
-        _, _, size, nul_in_kind = kind
+        [headers] = self.headers((row,), (kind,))
         metadata_size, nul_in_metadata = self._measure(row.metadata)
-        if nul_in_id or nul_in_kind or nul_in_metadata:
+        if 0 in key or kind.has_nul or nul_in_metadata:
             headers = encode_nul_values(headers)
-        return key, key_hash, headers, size + 3 * len(key) + metadata_size
+        size = kind.size + 3 * len(key) + metadata_size
+        return key, self._hashes[row.persistence_id], headers, size
 
-    def parts(self, rows: Sequence[JournalRow]) -> HeaderParts | None:
-        """Check and measure the headers of many rows; None if some row needs `envelope`."""
-        ids, _, _, tags, _, event_types, content_types, metadata, _ = zip(*rows, strict=True)
+    def parts(self, columns: Sequence[Sequence[Any]]) -> HeaderParts | None:
+        """Check and measure the headers in the columns of rows; None if a row needs `envelope`."""
+        ids, _, _, tags, _, event_types, content_types, metadata, _ = columns
         try:
-            entities = list(map(self._entity, ids))
+            keys = list(map(str.encode, ids))
             kind_keys = zip(event_types, content_types, tags, strict=True)
             kinds = [self._kinds.get(key) or self._kind(key) for key in kind_keys]
             measured = list(map(self._measure, metadata)) if any(metadata) else []
         except (UnicodeEncodeError, ReservedHeaderError):
             return None
-        if any(map(_HAS_NUL, chain(entities, kinds, measured))):
+        if 0 in b"".join(keys) or any(map(_HAS_NUL, kinds)) or any(nul for _, nul in measured):
             return None
-        sizes = [kind[2] + 3 * len(entity[0]) for entity, kind in zip(entities, kinds, strict=True)]
+        sizes = [kind[2] + 3 * len(key) for key, kind in zip(keys, kinds, strict=True)]
         if measured:
             sizes = [size + more for size, (more, _) in zip(sizes, measured, strict=True)]
-        return HeaderParts(entities, kinds, sizes)
+        return HeaderParts(keys, list(map(self._hashes.__getitem__, ids)), kinds, sizes)
 
-    def headers(
-        self, rows: Sequence[JournalRow], entities: Sequence[Entity], kinds: Sequence[Kind]
-    ) -> list[list[Header]]:
+    def headers(self, rows: Sequence[JournalRow], kinds: Sequence[Kind]) -> list[list[Header]]:
         """Build the headers of rows from their `parts`; never raises, and is thread-safe."""
         found: list[list[Header]] = []
         source, (last_ms, time_header) = self._source, self._last_time
-        for row, entity, kind in zip(rows, entities, kinds, strict=True):
+        for row, kind in zip(rows, kinds, strict=True):
             # Unpacked once: this runs for every event, and each attribute costs.
             persistence_id, number, _, _, timestamp_ms, _, _, metadata, _ = row
-            _, _, subject, partition_key, _ = entity
-            type_header, rest, _, _ = kind
             if timestamp_ms != last_ms:  # the events of a transaction often share their time
                 last_ms, time_header = timestamp_ms, self._time(timestamp_ms)
             digits = str(number)
@@ -179,16 +192,59 @@ class HeaderFactory:
                     _SPEC_VERSION,
                     ("ce_id", f"{persistence_id}/{digits}"),
                     source,
-                    type_header,
-                    subject,
+                    kind[0],
+                    ("ce_subject", persistence_id),
                     time_header,
                     ("ce_sequence", digits.zfill(20)),
-                    partition_key,
-                    *rest,
+                    ("ce_partitionkey", persistence_id),
+                    *kind[1],
                     *metadata,
                 ]
             )
         self._last_time = (last_ms, time_header)
+        return found
+
+    def record_fields(
+        self, rows: Sequence[JournalRow], keys: Sequence[bytes], kinds: Sequence[Kind]
+    ) -> list[bytes]:
+        """Encode each row's key, payload and `headers` as `record_fields` does, but by column."""
+        _, numbers, payloads, _, times, _, _, metadata, _ = zip(*rows, strict=True)
+        *_, counts, middles, ends = zip(*kinds, strict=True)
+        sized, key_sizes = VARINTS.__getitem__, list(map(len, keys))
+        framed_keys = list(map(add, map(sized, key_sizes), keys))
+        digits = list(map(b"%d".__mod__, numbers))
+        columns: list[Iterable[bytes]] = [
+            framed_keys,
+            map(sized, map(len, payloads)),
+            payloads,
+            map(_BEFORE_ID.__getitem__, map(add, counts, map(len, metadata))),
+            map(_ID_SIZES.__getitem__, map(add, key_sizes, map(len, digits))),
+            *(keys, repeat(b"/"), digits, middles, framed_keys),
+            map(self._framed_times(times).__getitem__, times),
+            *(map(bytes.zfill, digits, repeat(20)), repeat(_PARTITION_KEY), framed_keys, ends),
+        ]
+        if any(metadata):
+            columns.append(map(self._framed_metadata, metadata))
+        return list(map(b"".join, zip(*columns, strict=False)))
+
+    def _framed_times(self, times: Iterable[int]) -> dict[int, bytes]:
+        """Encode the header of each time, and what precedes the value of ``ce_sequence``."""
+        found, last_second, prefix = {}, None, b""
+        for timestamp_ms in dict.fromkeys(times):
+            if (second := timestamp_ms // 1000) != last_second:
+                text = self._second_text(second)
+                last_second, prefix = second, _TIME + text.encode() if text else b""
+            if prefix:
+                found[timestamp_ms] = prefix + _TIME_ENDS[timestamp_ms % 1000]
+            else:
+                found[timestamp_ms] = _framed_all(*self._time(timestamp_ms)) + _SEQUENCE
+        return found
+
+    def _framed_metadata(self, metadata: Iterable[tuple[str, str]]) -> bytes:
+        found = b""
+        for name, value in metadata:
+            data = value.encode()
+            found += self._framed_name(name) + VARINTS[len(data)] + data
         return found
 
     def _measure(self, metadata: Iterable[tuple[str, str]]) -> tuple[int, bool]:
@@ -206,7 +262,10 @@ class HeaderFactory:
         if content_type:
             rest = (*rest, ("content-type", content_type))
         fixed = _framed_size([_SPEC_VERSION, self._source, type_header, *rest])
-        kind = (type_header, rest, fixed + _VARIABLE_SIZE, "\0" in f"{event_type}{content_type}")
+        middle = _framed_all(*self._source, *type_header, "ce_subject")
+        has_nul = "\0" in f"{event_type}{content_type}"
+        encoded = (_FIXED_HEADERS + len(rest), middle, _framed_all(*chain(*rest)))
+        kind = Kind(type_header, rest, fixed + _VARIABLE_SIZE, has_nul, *encoded)
         if fixed <= _MAX_KIND_BYTES:  # lru_cache cannot skip large entries
             if len(self._kinds) >= _MAX_KINDS:
                 self._kinds.clear()
@@ -219,12 +278,6 @@ class HeaderFactory:
             return ("ce_time", text + _MILLISECONDS[ms])
         # RFC 3339 allows only four-digit years. ce_time is optional, so use another header.
         return ("bridge_timestamp_ms", str(timestamp_ms))
-
-
-def _entity(persistence_id: str) -> Entity:
-    key = persistence_id.encode()
-    subject, partition_key = ("ce_subject", persistence_id), ("ce_partitionkey", persistence_id)
-    return key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key
 
 
 def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
@@ -278,9 +331,22 @@ def _framed_size(headers: Iterable[tuple[str, str]]) -> int:
     return sum(len(part.encode()) + HEADER_FRAME for part in text)
 
 
+def _framed_all(*values: str | bytes | None) -> bytes:
+    return b"".join(map(framed, values))
+
+
 _SPEC_VERSION = ("ce_specversion", "1.0")
 
 _MILLISECONDS = tuple(f".{ms:03d}Z" for ms in range(1000))
+
+# The constant bytes between the values that vary by row.
+_FIXED_HEADERS = 8
+_BEFORE_ID = SmallKeyCache(lambda count: VARINTS[count] + _framed_all(*_SPEC_VERSION, "ce_id"))
+_ID_SIZES = SmallKeyCache(lambda size: VARINTS[size + len("/")])
+_TIME = framed("ce_time") + VARINTS[len("1970-01-01T00:00:00.000Z")]
+_SEQUENCE = framed("ce_sequence") + VARINTS[20]
+_TIME_ENDS = tuple(text.encode() + _SEQUENCE for text in _MILLISECONDS)
+_PARTITION_KEY = framed("ce_partitionkey")
 
 _VARIABLE_SIZE = sum(
     len(name) + HEADER_FRAME + length

@@ -1,26 +1,25 @@
 """Encode a row as one record per topic, computing its partition and size in advance."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
-from operator import attrgetter, itemgetter
-from typing import NamedTuple, overload
+from math import lcm
+from operator import attrgetter, mul
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow
+from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, Targets
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.formatter import Formatter
 from bridge.envelope.headers import (
     APPENDED_HEADER_BYTES,
     HEADER_FRAME,
     LATE_HEADER,
-    Entity,
     HeaderFactory,
     HeaderNameError,
-    Kind,
     ReservedHeaderError,
 )
+from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
@@ -39,9 +38,6 @@ SEND_TIME = 0
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
 _TAGS = attrgetter("tags")
-
-_TOPIC, _PARTITION = itemgetter(0), itemgetter(1)
-_KEY, _PAYLOAD = itemgetter(0), attrgetter("payload")
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,18 +113,24 @@ A plain tuple, which Python unpacks twice as fast as a named one.
 _Targets = tuple[_Target, ...] | str
 
 
-class _BlockTarget(NamedTuple):
-    """The topic of rows that may go into a block.
+class _BlockTarget(dict[int, Targets]):
+    """The topics of a list of tags. It maps a key's hash, modulo `period`, to the partitions.
 
     Attributes:
-        partitions: (topic, partition) for each partition.
         max_bytes, first_ms, last_ms: the sizes and the timestamps that need no further check.
     """
 
-    partitions: tuple[tuple[str, int], ...]
-    max_bytes: int
-    first_ms: int
-    last_ms: int
+    def __init__(self, topics: Sequence[_Target], max_bytes: int, now_ms: int | None) -> None:
+        self._choices = [singles for _, _, singles, _, _ in topics]
+        self.period = lcm(*map(len, self._choices))
+        self.max_bytes = min([max_bytes, *(limit for _, _, _, limit, _ in topics)])
+        times = [] if now_ms is None else [topic[0].accepted_times(now_ms) for topic in topics]
+        self.first_ms = max([1, *(first_ms for first_ms, _ in times)])
+        self.last_ms = min([_INT64_MAX, *(last_ms for _, last_ms in times)])
+
+    def __missing__(self, key_hash: int) -> Targets:
+        self[key_hash] = found = tuple(of[key_hash % len(of)][0] for of in self._choices)
+        return found
 
 
 class RowEncoder:
@@ -195,14 +197,18 @@ class RowEncoder:
         topics: Mapping[str, TopicFacts | str],
         now_ms: int,
     ) -> list[Encoded[OutboundRecord]]:
-        """Like `encode`, but return ordinary rows in blocks, which is much faster."""
+        """Like `encode`, but return the rows that can be sent in blocks, which is much faster."""
         prepared = self._prepare(rows, topics)
         targets = {tags: self._block_target(found, now_ms) for tags, found in prepared.items()}
         encoded: list[Encoded[OutboundRecord]] = []
         for at in range(0, len(rows), self._block_rows):
             some = rows[at : at + self._block_rows]
-            block = self._encode_block(some, targets)
-            encoded += self._encode_each(some, prepared, now_ms) if block is None else [block]
+            if block := self._formatter is None and self._encode_block(some, targets):
+                encoded.append(block)
+                continue
+            each = self._encode_each(some, prepared, now_ms)
+            _, _, _, records, sizes, partitions, problems, *_ = zip(*each, strict=True)
+            encoded += each if any(problems) else [EncodedBlock(some, records, sizes, partitions)]
         return encoded
 
     def _prepare(
@@ -211,38 +217,38 @@ class RowEncoder:
         return {tags: self._targets(tags, topics) for tags in set(map(_TAGS, rows))}
 
     def _block_target(self, targets: _Targets, now_ms: int) -> _BlockTarget | None:
-        if self._formatter or isinstance(targets, str) or len(targets) != 1:
+        if isinstance(targets, str):
             return None
-        facts, _, singles, limit, _ = targets[0]
-        times = facts.accepted_times(now_ms) if self._event_times else (1, _INT64_MAX)
-        partitions = tuple(partition for (partition,) in singles)
-        return _BlockTarget(partitions, min(limit, self._max_payload_bytes), *times)
+        return _BlockTarget(targets, self._max_payload_bytes, now_ms if self._event_times else None)
 
     def _encode_block(
         self, rows: Sequence[JournalRow], targets: Mapping[_Tags, _BlockTarget | None]
     ) -> EncodedBlock[OutboundRecord] | None:
-        """Return a block if each row is a raw record for one topic, well within all limits."""
-        _, _, payloads, tags, times, *_ = zip(*rows, strict=True)
+        """Return a block of raw records if each row is well within all limits."""
+        columns = list(zip(*rows, strict=True))
+        _, _, payloads, tags, times, *_ = columns
         distinct = set(tags)
-        used = {one: target for one in distinct if (target := targets[one])}
+        used = {one: target for one in distinct if (target := targets[one]) is not None}
         if len(used) < len(distinct) or not all(payloads) or UnreadableRow in map(type, rows):
             return None
-        if (parts := self._headers.parts(rows)) is None:
+        if (parts := self._headers.parts(columns)) is None:
             return None
-        entities, kinds, header_sizes = parts
+        keys, hashes, kinds, header_sizes = parts
         sizes = [
-            _OVERHEAD + len(entity[0]) + len(payload) + size
-            for entity, payload, size in zip(entities, payloads, header_sizes, strict=True)
+            _OVERHEAD + len(key) + len(payload) + size
+            for key, payload, size in zip(keys, payloads, header_sizes, strict=True)
         ]
         largest, first_ms, last_ms = max(sizes), min(times), max(times)
         for target in used.values():
             if largest > target.max_bytes or first_ms < target.first_ms or last_ms > target.last_ms:
                 return None
-        choices = [used[one].partitions for one in tags]
-        partitions = [of[entity[1] % len(of)] for entity, of in zip(entities, choices, strict=True)]
+        partitions = [
+            target[key_hash % target.period]
+            for target, key_hash in zip(map(used.__getitem__, tags), hashes, strict=True)
+        ]
         sent_ms = times if self._event_times else [SEND_TIME] * len(rows)
-        records = LazyRecords(self._headers, rows, entities, kinds, partitions, sent_ms)
-        return EncodedBlock(rows, records, sizes, partitions)
+        records = LazyRecords(self._headers, rows, keys, kinds, partitions, sent_ms)
+        return EncodedBlock(rows, records, list(map(mul, sizes, map(len, partitions))), partitions)
 
     def _encode_each(
         self, rows: Sequence[JournalRow], prepared: Mapping[_Tags, _Targets], now_ms: int
@@ -387,51 +393,3 @@ def _varint_length(number: int) -> int:
 
 def _unrouted(row: JournalRow) -> EncodedRow[OutboundRecord]:
     return EncodedRow(row.persistence_id, row.sequence_nr, row.place, (), 0, (), None, row)
-
-
-@dataclass(frozen=True, slots=True)
-class LazyRecords(Sequence[OutboundRecord]):
-    """One raw record for each of some rows that were checked already.
-
-    Headers are several times as many objects as the rest of a row. Built just before they are sent
-    and freed just after, they stay in the processor's cache and take no memory in the queue.
-
-    Attributes:
-        partitions: (topic, partition) of each record.
-        timestamps_ms: of the records, which need not be the event times.
-    """
-
-    factory: HeaderFactory
-    rows: Sequence[JournalRow]
-    entities: Sequence[Entity]
-    kinds: Sequence[Kind]
-    partitions: Sequence[tuple[str, int]]
-    timestamps_ms: Sequence[int]
-
-    def __len__(self) -> int:
-        return len(self.rows)
-
-    def __iter__(self) -> Iterator[OutboundRecord]:
-        topics, numbers = map(_TOPIC, self.partitions), map(_PARTITION, self.partitions)
-        keys, values = map(_KEY, self.entities), map(_PAYLOAD, self.rows)
-        headers = self.factory.headers(self.rows, self.entities, self.kinds)
-        fields = zip(topics, numbers, keys, values, self.timestamps_ms, headers, strict=True)
-        return map(new_record, fields)
-
-    @overload
-    def __getitem__(self, at: int) -> OutboundRecord: ...
-    @overload
-    def __getitem__(self, at: slice) -> "LazyRecords": ...
-    def __getitem__(self, at: int | slice) -> "OutboundRecord | LazyRecords":
-        if isinstance(at, int):
-            index = range(len(self))[at]
-            [record] = self[index : index + 1]
-            return record
-        return replace(
-            self,
-            rows=self.rows[at],
-            entities=self.entities[at],
-            kinds=self.kinds[at],
-            partitions=self.partitions[at],
-            timestamps_ms=self.timestamps_ms[at],
-        )

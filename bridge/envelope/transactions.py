@@ -1,17 +1,19 @@
 """The headers that mark a transaction's first record in each partition, and its cursor."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 
-from bridge.core.relay.batching import Encoded
+from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.headers import TRANSACTION_HEADER, Header
+from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.records import OutboundRecord
 
 __all__ = [
     "ABORT_ONLY_ID",
+    "MarkedRecords",
     "is_from_another_journal",
-    "records_with_transaction_header",
     "resumed_header",
     "transaction_header",
     "transaction_of",
@@ -73,14 +75,34 @@ def with_transaction_header(
     return record._replace(headers=[*record.headers, begins])
 
 
-def records_with_transaction_header(
-    rows: Iterable[Encoded[OutboundRecord]], begins: Header, begun: set[tuple[str, int]]
-) -> list[OutboundRecord]:
-    """Apply `with_transaction_header` to many rows, with a fast path for begun partitions."""
-    found: list[OutboundRecord] = []
-    for row in rows:
-        if begun.issuperset(row.partitions):
-            found += row.records
-        else:
-            found += [with_transaction_header(record, begins, begun) for record in row.records]
-    return found
+class MarkedRecords(Iterable[OutboundRecord]):
+    """The records of some rows, as `with_transaction_header` would return them.
+
+    A publisher may use the attributes instead, and add the header itself.
+
+    Attributes:
+        parts: the records without the header, by block and then by row.
+        beginning: the partitions whose first record gets `header`.
+    """
+
+    def __init__(
+        self, rows: Sequence[Encoded[OutboundRecord]], begins: Header, begun: set[tuple[str, int]]
+    ) -> None:
+        self.parts = [r.records if isinstance(r, EncodedBlock) else (r.records,) for r in rows]
+        self.header = begins
+        self.beginning = set(chain.from_iterable(row.partitions for row in rows)) - begun
+        begun |= self.beginning
+
+    def __iter__(self) -> Iterator[OutboundRecord]:
+        records = chain.from_iterable(
+            part.flattened() if isinstance(part, LazyRecords) else chain.from_iterable(part)
+            for part in self.parts
+        )
+        unmarked = set(self.beginning)
+        while unmarked:
+            record = next(records)
+            if record[:2] in unmarked:
+                unmarked.remove(record[:2])
+                record = record._replace(headers=[*record.headers, self.header])
+            yield record
+        yield from records

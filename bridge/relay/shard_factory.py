@@ -24,8 +24,9 @@ from bridge.kafka.factory import (
     routing_of,
     topic_names,
 )
+from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.produce.open_transactions import KafkaTails
-from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.kafka.record_formats import formatter_of, schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import MAX_WAITING_EVENTS
 from bridge.kafka.state.cursors import KafkaSiblings
@@ -90,11 +91,14 @@ class RelayRole:
     step: ReshardingStep | None = None
 
 
-def publisher_of(config: Config, journal: str, shard: int, brokers: Brokers) -> KafkaPublisher:
+def publisher_of(
+    config: Config, journal: str, shard: int, brokers: Brokers
+) -> TransactionalPublisher:
     """Return a shard's publisher, unconnected; its `open` fences all earlier ones."""
     name = f"{config.app}--{journal}--{shard}"
     topic = cursor_topic_name(config.app, journal)
-    return brokers.publisher(brokers.settings, name, topic, shard, name.encode())
+    new = brokers.publisher or chosen_publisher(config.kafka.publisher, brokers.settings)
+    return new(brokers.settings, name, topic, shard, name.encode())
 
 
 class KafkaShardFactory:

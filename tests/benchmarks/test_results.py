@@ -17,12 +17,16 @@ _RESULTS = [
         "PostgreSQL",
         1,
         {
-            "Debezium": {"rows_per_s": 50_000, "cpu_us": 20, "peak_mb": 1_000},
-            "snapshot": {"rows_per_s": 100_000, "cpu_us": 8, "peak_mb": 100},
-            "wal": {"rows_per_s": 55_000, "cpu_us": 12, "peak_mb": 126},
+            "Debezium": {"rows_per_s": [50_000], "cpu_us": [20], "peak_mb": [1_000]},
+            "snapshot": {"rows_per_s": [100_000], "cpu_us": [8], "peak_mb": [100]},
+            "wal": {"rows_per_s": [55_000], "cpu_us": [12], "peak_mb": [126]},
         },
     ),
-    Comparison("PostgreSQL", 3, {"Debezium": {"p99_ms": 40}, "snapshot": {"p99_ms": 30}}),
+    Comparison(
+        "PostgreSQL",
+        3,
+        {"Debezium": {"p99_ms": [40, 20, 50]}, "snapshot": {"p99_ms": [30, 30, 20]}},
+    ),
 ]
 
 
@@ -68,14 +72,16 @@ def test_sides_alternate_and_each_figure_has_its_own_median() -> None:
 
 def test_ratios_compare_each_side_with_debezium() -> None:
     assert ratios_table(_RESULTS).splitlines()[2:] == [
-        "| PostgreSQL | bridge, `snapshot` | 2.00 | 0.40 | 0.100 | | |",
-        "| PostgreSQL | bridge, `wal` | 1.10 | 0.60 | 0.126 | | |",
-        "| PostgreSQL, 3 brokers | bridge, `snapshot` | | | | | 0.75 |",
+        "| PostgreSQL | bridge, `snapshot` | 2.00 (2.00 to 2.00) | 0.40 (0.40 to 0.40) | "
+        "0.10 (0.10 to 0.10) | | |",
+        "| PostgreSQL | bridge, `wal` | 1.10 (1.10 to 1.10) | 0.60 (0.60 to 0.60) | "
+        "0.13 (0.13 to 0.13) | | |",
+        "| PostgreSQL, 3 brokers | bridge, `snapshot` | | | | | 0.75 (0.40 to 1.50) |",
     ]
 
 
 def test_figures_need_no_debezium() -> None:
-    alone = Comparison("MariaDB", 1, {"gaps": {"rows_per_s": 61_234, "p99_ms": 9}})
+    alone = Comparison("MariaDB", 1, {"gaps": {"rows_per_s": [61_234], "p99_ms": [9]}})
     assert figures_table([alone]).endswith("| MariaDB | bridge, `gaps` | 61,200 | | | | 9.0 ms |")
 
 

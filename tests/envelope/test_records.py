@@ -279,8 +279,8 @@ def test_ordinary_rows_of_several_topics_share_a_block_that_can_be_cut():
     expected = encoder.encode(rows, _TOPICS, _NOW_MS)
     [block] = encoder.encode_page(rows, _TOPICS, _NOW_MS)
     assert [*block[:4], *block[4:]] == expected
-    assert block.records[-1] == expected[-1].records[0]
-    assert list(reversed(block.records)) == [one.records[0] for one in reversed(expected)]
+    assert block.records[-1] == expected[-1].records
+    assert list(reversed(block.records)) == [one.records for one in reversed(expected)]
     assert (block.size, block.place) == (sum(one.size for one in expected), (8,))
 
 
@@ -303,9 +303,11 @@ def test_ordinary_rows_of_several_topics_share_a_block_that_can_be_cut():
     ],
     ids=lambda _: "",
 )
-def test_only_the_rows_near_an_unusual_one_are_encoded_singly(odd):
+def test_only_the_rows_near_an_unsendable_one_stay_outside_blocks(odd):
     rows = [_ordinary(0), _ordinary(1), odd, _ordinary(3), _ordinary(4)]
     encoder = RowEncoder(_NAMES, "/shop/orders", block_rows=2)
     page = encoder.encode_page(rows, _TOPICS, _NOW_MS)
-    assert list(map(type, page)) == [EncodedBlock, EncodedRow, EncodedRow, EncodedBlock]
+    [alone] = encoder.encode([odd], _TOPICS, _NOW_MS)
+    near = [EncodedRow, EncodedRow] if alone.problem else [EncodedBlock]
+    assert list(map(type, page)) == [EncodedBlock, *near, EncodedBlock]
     assert single_rows(page) == encoder.encode(rows, _TOPICS, _NOW_MS)

@@ -1,4 +1,4 @@
-"""A Kafka proxy that drops responses after the broker has processed the request."""
+"""A Kafka proxy that drops or changes responses after the broker has processed the request."""
 
 import socket
 import struct
@@ -25,7 +25,9 @@ class Api(IntEnum):
 
     PRODUCE = 0
     LIST_OFFSETS = 2
+    METADATA = 3
     FIND_COORDINATOR = 10
+    API_VERSIONS = 18
     INIT_PRODUCER_ID = 22
     ADD_PARTITIONS_TO_TXN = 24
     END_TXN = 26
@@ -40,6 +42,8 @@ class Proxy:
     Attributes:
         address: ``host:port`` for clients.
         lost: responses dropped so far, by API key.
+        change_answers: gets a response's API key and frame, and returns the frames to send. It may
+            wait, or raise ConnectionError to cut the connection.
     """
 
     def __init__(self, broker: str) -> None:
@@ -55,6 +59,8 @@ class Proxy:
         self._to_lose: dict[Api, int] = {}
         self._commits_before = 0
         self.lost: dict[Api, int] = dict.fromkeys(Api, 0)
+        self.change_answers = lambda _, frame: [frame]
+        self._links: list[_Link] = []
         self._closed = threading.Event()
         self._accepting = threading.Thread(target=self._accept, daemon=True)
         self._accepting.start()
@@ -70,6 +76,11 @@ class Proxy:
         with self._lock:
             self._commits_before = after_commits
             self._to_lose[api] = number
+
+    def cut_connections(self) -> None:
+        """Close the clients' connections, as a broker closes idle ones."""
+        while self._links:
+            self._links.pop().cut()
 
     def close(self) -> None:
         """Close the proxy and all its connections."""
@@ -100,6 +111,7 @@ class Proxy:
                 client.close()  # the broker is down; let the client see that
                 continue
             link = _Link(client, broker, {}, threading.Lock())
+            self._links.append(link)
             self._pump(lambda link=link: self._requests(link), link)  # type: ignore[misc]
             self._pump(lambda link=link: self._answers(link), link)  # type: ignore[misc]
 
@@ -128,8 +140,8 @@ class Proxy:
                 api = link.waiting.pop(correlation, None)
             if self._loses(api):
                 return
-            frame = frame.replace(self._advertised, self._instead)
-            link.client.sendall(struct.pack(">i", len(frame)) + frame)
+            for one in self.change_answers(api, frame.replace(self._advertised, self._instead)):
+                link.client.sendall(struct.pack(">i", len(one)) + one)
 
     def _loses(self, number: int | None) -> bool:
         with self._lock:

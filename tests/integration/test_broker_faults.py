@@ -113,15 +113,18 @@ def _freeze_inside_a_transaction(stage: Stage, relay: Relay) -> bool:
     [
         api if api in (Api.PRODUCE, Api.END_TXN) else pytest.param(api, marks=pytest.mark.slow)
         for api in Api
+        if api not in (Api.API_VERSIONS, Api.METADATA)  # a steady relay does not depend on them
     ],
     ids=lambda api: api.name.lower(),
 )
+@pytest.mark.parametrize("publisher", ["bulk", "librdkafka"])
+@pytest.mark.sampled
 def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
-    api: Api, make_stage: StageFactory, kafka: KafkaBroker
+    api: Api, publisher: str, make_stage: StageFactory, kafka: KafkaBroker
 ) -> None:
     losses = 1 if api is Api.INIT_PRODUCER_ID else 5
     with Proxy(kafka.bootstrap_servers) as proxy:
-        stage = make_stage(relay_servers=proxy.address)
+        stage = make_stage(relay_servers=proxy.address, more={"kafka": {"publisher": publisher}})
         if api in (Api.INIT_PRODUCER_ID, Api.FIND_COORDINATOR):
             proxy.lose_answers(api, losses)  # only requested at startup
         with stage.relay() as relay:
@@ -137,6 +140,19 @@ def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
             _expect_all(stage, relay)
 
 
+@pytest.mark.extended
+def test_relays_with_different_publishers_take_turns(make_stage: StageFactory) -> None:
+    stage = make_stage()
+    with Load(stage.url, pause_s=_CALM_S):
+        for publisher in ("bulk", "librdkafka"):
+            with Relay(stage.bridge.but_for("kafka.publisher", publisher, publisher)) as relay:
+                stage.wait_for_traffic(relay)
+                relay.kill()
+            assert f'"publisher": "{publisher}"' in relay.printed()
+    with stage.relay() as relay:
+        _expect_all(stage, relay)
+
+
 def _grows(proxy: Proxy, api: Api, before: int) -> Callable[[], bool]:
     return lambda: proxy.lost[api] > before
 
@@ -145,7 +161,7 @@ def _grows(proxy: Proxy, api: Api, before: int) -> Callable[[], bool]:
 def test_a_small_client_queue_waits_for_a_frozen_broker(
     fragile_kafka: KafkaBroker, make_stage: StageFactory
 ) -> None:
-    queue = {"properties": {"queue.buffering.max.messages": "100"}}
+    queue = {"publisher": "librdkafka", "properties": {"queue.buffering.max.messages": "100"}}
     stage = make_stage(
         servers=fragile_kafka.bootstrap_servers,
         more={"kafka": queue, "relay": {"batch_max_records": 1000}},

@@ -8,6 +8,7 @@ import socket
 import sqlite3
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from types import SimpleNamespace
@@ -26,6 +27,7 @@ from bridge.kafka.client.diagnosis import diagnose
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import kafka_topics
+from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.projections import MemoryStore, Projection
 from tests.hostile.relays import Bridge, Relay
 from tests.services.certificates import Identity
@@ -220,7 +222,22 @@ def test_what_works_for_the_relay_works_for_projections(
     relay = shop.bridge.end_of_run("relay", "--until-caught-up", timeout_s=120)
     assert relay.code == 0, relay.err
     assert relay.err.count("kafka_insecure") == (connection in ("unverified", "any host"))
+    assert '"publisher": "bulk"' in relay.err
     assert shop.projected() == list(range(1, 21))
+
+
+@pytest.mark.extended
+def test_an_expired_session_costs_the_bulk_publisher_no_producer(secured_kafka, tmp_path, app):
+    _, login = connections(secured_kafka, tmp_path)["SCRAM without TLS"]
+    settings, cursors = KafkaSettings(secured_kafka.address("REAUTH"), login), f"{app}--cursors"
+    KafkaTopics(KafkaSettings(secured_kafka.address("PLAINTEXT"), {}), TopicDefaults(1, 1)).ensure(
+        [cursors]
+    )
+    with closing(BulkPublisher(settings, app, cursors, 0, b"0")) as publisher:
+        wait_until(lambda: publisher.open(1_000_000) is None, 60, "a producer")
+        for _ in range(2):
+            time.sleep(1.1)  # the session's length
+            assert (publisher.begin() or publisher.commit(b"cursor")) is None
 
 
 def connect_aiokafka(settings):

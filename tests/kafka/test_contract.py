@@ -14,6 +14,7 @@ from bridge.errors import UnavailableError
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.parked import KafkaParkedStore
@@ -34,18 +35,19 @@ _WAIT_S = {True: 60.0, False: 1.0}
 
 
 class RealSubject(KafkaSubject):
-    def __init__(self, broker: KafkaBroker, app: str) -> None:
+    def __init__(self, broker: KafkaBroker, app: str, kind=KafkaPublisher) -> None:
         super().__init__()
+        self._kind = kind
         self._servers = broker.bootstrap_servers
         self._app = app
         self._topics = KafkaTopics(KafkaSettings(self._servers, {}), TopicDefaults(1, 1))
         self._cursors = f"{app}--orders--cursors"
         self._topics.create([self._cursors], 1, {})
 
-    def make_publisher(self, queue_messages: int | None) -> KafkaPublisher:
+    def make_publisher(self, queue_messages: int | None):
         queue = {} if queue_messages is None else {"queue.buffering.max.messages": queue_messages}
         settings = KafkaSettings(self._servers, {key: str(value) for key, value in queue.items()})
-        return KafkaPublisher(settings, f"{self._app}--orders--0", self._cursors, 0, b"0")
+        return self._kind(settings, f"{self._app}--orders--0", self._cursors, 0, b"0")
 
     def store(self, *, patient: bool = True) -> KafkaCursorStore:
         settings = KafkaSettings(self._servers, {})
@@ -134,6 +136,12 @@ def subject(kafka: KafkaBroker, app: str) -> RealSubject:
 
 class TestKafkaPublisher(PublisherContract):
     pass
+
+
+class TestBulkPublisher(PublisherContract):
+    @pytest.fixture
+    def subject(self, kafka: KafkaBroker, app: str) -> RealSubject:
+        return RealSubject(kafka, app, BulkPublisher)
 
 
 class TestKafkaCursorStore(CursorStoreContract):

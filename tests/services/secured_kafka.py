@@ -40,6 +40,7 @@ _LISTENERS = {
     "MTLS": "SSL",
     "SASL": "SASL_SSL",  # PLAIN, SCRAM and OAUTHBEARER
     "CLEARSASL": "SASL_PLAINTEXT",
+    "REAUTH": "SASL_PLAINTEXT",  # its sessions last a second
     "MSK": "SASL_SSL",
     "EXPIRED": "SSL",
     "MISNAMED": "SSL",  # advertises an address that its certificate does not list
@@ -232,6 +233,9 @@ def _server_properties(folder, node, ports, ca):
         "listener.name.sasl.oauthbearer.sasl.jaas.config": _OAUTH,
         "listener.name.clearsasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
         "listener.name.clearsasl.scram-sha-512.sasl.jaas.config": _SCRAM,
+        "listener.name.reauth.sasl.enabled.mechanisms": "SCRAM-SHA-512",
+        "listener.name.reauth.scram-sha-512.sasl.jaas.config": _SCRAM,
+        "listener.name.reauth.scram-sha-512.connections.max.reauth.ms": 1_000,
         "listener.name.msk.sasl.enabled.mechanisms": "OAUTHBEARER",
         "listener.name.msk.oauthbearer.sasl.jaas.config": _OAUTH,
         "listener.name.msk.oauthbearer.sasl.server.callback.handler.class": (

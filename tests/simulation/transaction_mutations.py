@@ -8,7 +8,7 @@ from typing import Any
 from unittest.mock import patch
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.relay.batching import rows_taken
+from bridge.core.relay.batching import rows_taken, single_rows
 from bridge.core.relay.effects import CursorRead, Failed, Published
 from bridge.core.relay.machine import RelayMachine
 from bridge.core.relay.missing_markers import TransactionId
@@ -41,7 +41,8 @@ def _cursor_outside(*, first: bool) -> AbstractContextManager[object]:
     def publish(shard_publisher: ShardPublisher, effect: Any, prefetch: Callable[[], None]) -> Any:
         steps, publisher = effect.batch.steps, shard_publisher.publisher
         cursor = effect.cursor.moved(steps[-1].position, rows_taken(steps), 0)
-        records = [r for step in steps if step.row is not None for r in step.row.records]
+        rows = single_rows(step.row for step in steps if step.row is not None)
+        records = [record for row in rows for record in row.records]
         after: tuple[list[Any], Cursor] = ([], cursor)
         before = (records, effect.cursor)
         for sent, named in (after, (records, cursor)) if first else (before, after):

@@ -1,8 +1,7 @@
 """Turns pages into transactions: drops duplicates, handles out-of-order and unsendable rows."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import partial
-from typing import Any, Generic, NamedTuple, TypeVar
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Generic, NamedTuple, TypeVar
 
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
@@ -19,9 +18,6 @@ __all__ = ["Accumulator", "ParkingCounts"]
 R = TypeVar("R")
 
 _NOTHING_LOST: Mapping[str, int] = {}
-
-# Called for many rows. A named tuple's own constructor is a Python function, twice as slow.
-_step: Callable[[tuple[object, ...]], BatchStep[Any]] = partial(tuple.__new__, BatchStep)
 
 
 class ParkingCounts(NamedTuple):
@@ -161,17 +157,15 @@ class Accumulator(Generic[R]):
         )
 
     def _accept_row(self, row: EncodedRow[R], page: PageRead[R], steps: list[BatchStep[R]]) -> None:
-        # Unpacked once: in some formats this runs for every event, and each attribute costs.
-        persistence_id, sequence_nr, _, _, _, _, problem, _, _ = row
-        result = self._dedupe.observe(persistence_id, sequence_nr)
+        result = self._dedupe.observe(row.persistence_id, row.sequence_nr)
         if (
             result is DedupeResult.NEXT
-            and problem is None
-            and persistence_id not in self._parking.keys
-            and (not self._lost or sequence_nr > self._lost.get(persistence_id, 0))
-            and (not page.late or (persistence_id, sequence_nr) not in page.late)
+            and row.problem is None
+            and row.persistence_id not in self._parking.keys
+            and (not self._lost or row.sequence_nr > self._lost.get(row.persistence_id, 0))
+            and (row.persistence_id, row.sequence_nr) not in page.late
         ):
-            steps.append(_step((row, page.window, None, None)))
+            steps.append(BatchStep(row, page.window, None))
         elif (step := self._handle_irregular(row, result, page)) is not None:
             steps.append(step)
 

@@ -7,6 +7,7 @@ not accept a transaction in time, its rows are retried in smaller ones.
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Generic, NamedTuple, TypeVar
 
 from bridge.core.model.parking import ParkingChange
@@ -21,11 +22,15 @@ __all__ = [
     "Encoded",
     "EncodedBlock",
     "EncodedRow",
+    "Targets",
     "rows_taken",
     "single_rows",
 ]
 
 R = TypeVar("R")
+
+Targets = tuple[tuple[str, int], ...]
+"""(topic, partition) of each of a row's records."""
 
 _GROWTH = 32
 """Transactions needed to grow back to the full size. This is quick on healthy brokers, and rare
@@ -53,7 +58,7 @@ class EncodedRow(NamedTuple, Generic[R]):
     place: SortKey
     records: tuple[R, ...]
     size: int
-    partitions: tuple[tuple[str, int], ...]
+    partitions: Targets
     problem: str | None
     source: JournalRow | None = None
     problem_code: str | None = None
@@ -61,19 +66,24 @@ class EncodedRow(NamedTuple, Generic[R]):
 
 @dataclass(frozen=True, slots=True)
 class EncodedBlock(Generic[R]):
-    """Consecutive rows that can all be sent, with one record each; never empty.
+    """Consecutive rows that can all be sent; never empty.
 
     Most rows travel in blocks, because objects for each row would cost more than sending it.
 
     Attributes:
-        records: may be rebuilt each time that they are read.
-        sizes, partitions: bytes and (topic, partition) of each record.
+        records, sizes, targets: for each row, what its `EncodedRow` would hold. The records may be
+            rebuilt each time that they are read.
     """
 
     rows: Sequence[JournalRow]
-    records: Sequence[R]
+    records: Sequence[tuple[R, ...]]
     sizes: Sequence[int]
-    partitions: Sequence[tuple[str, int]]
+    targets: Sequence[Targets]
+
+    @property
+    def partitions(self) -> Iterator[tuple[str, int]]:
+        """(topic, partition) of each record."""
+        return chain.from_iterable(self.targets)
 
     @property
     def place(self) -> SortKey:
@@ -87,14 +97,14 @@ class EncodedBlock(Generic[R]):
 
     def __getitem__(self, part: slice) -> "EncodedBlock[R]":
         return EncodedBlock(
-            self.rows[part], self.records[part], self.sizes[part], self.partitions[part]
+            self.rows[part], self.records[part], self.sizes[part], self.targets[part]
         )
 
     def __iter__(self) -> Iterator[EncodedRow[R]]:
-        columns = zip(self.rows, self.records, self.sizes, self.partitions, strict=True)
-        for row, record, size, partition in columns:
+        columns = zip(self.rows, self.records, self.sizes, self.targets, strict=True)
+        for row, records, size, targets in columns:
             key = row.persistence_id, row.sequence_nr
-            yield EncodedRow(*key, row.place, (record,), size, (partition,), None, row)
+            yield EncodedRow(*key, row.place, records, size, targets, None, row)
 
 
 Encoded = EncodedRow[R] | EncodedBlock[R]
@@ -177,7 +187,9 @@ class _Chunk(Generic[R]):
         partitions: set[tuple[str, int]] = set()
         for step in steps:
             if (row := step.row) is not None:
-                records += len(row.records) or 1  # a row without records still takes a step
+                targets = row.targets if isinstance(row, EncodedBlock) else (row.partitions,)
+                # A row without records still takes a step.
+                records += sum(map(len, targets)) + targets.count(())
                 size += row.size
                 partitions.update(row.partitions)
         self.records, self.size, self.partitions = records, size, partitions

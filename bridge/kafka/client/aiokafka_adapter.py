@@ -26,7 +26,7 @@ from bridge.kafka.client.oauth_tokens import TokenSource, msk_tokens, oidc_token
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.tls import TLS_PROPERTIES, tls_context
 
-__all__ = ["client_options", "connect", "translated_errors"]
+__all__ = ["SUPPORTED_PROPERTIES", "client_options", "connect", "translated_errors"]
 
 _RENAMED = {
     "client.id": "client_id",
@@ -49,7 +49,7 @@ _OIDC = {
         "token.endpoint.url",
     )
 }
-_SUPPORTED = {*_RENAMED, *_OIDC, *TLS_PROPERTIES}
+SUPPORTED_PROPERTIES = {*_RENAMED, *_OIDC, *TLS_PROPERTIES}
 
 
 def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -> dict[str, Any]:
@@ -61,7 +61,7 @@ def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -
     security = KafkaSecurity(properties)
     given = security.properties
     if unsupported := sorted(
-        n for n in given.keys() - _SUPPORTED if n.startswith(("ssl.", "sasl."))
+        n for n in given.keys() - SUPPORTED_PROPERTIES if n.startswith(("ssl.", "sasl."))
     ):
         raise ConfigError(
             f"kafka.properties: projections do not support {', '.join(unsupported)}",

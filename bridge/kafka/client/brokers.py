@@ -8,7 +8,7 @@ from bridge.config.security import SecurityWarning
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.factory import kafka_settings, kafka_topics
-from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.logs import get_logger
 
 __all__ = ["Brokers", "brokers_of"]
@@ -22,13 +22,13 @@ class Brokers:
 
     Attributes:
         check_crcs: whether consumers verify record checksums.
-        publisher: the class of the transactional publisher.
+        publisher: the class of the publisher; None for the configured one.
     """
 
     settings: KafkaSettings
     topics: KafkaTopics
     check_crcs: bool = True
-    publisher: type[KafkaPublisher] = KafkaPublisher
+    publisher: type[TransactionalPublisher] | None = None
 
 
 def brokers_of(config: Config) -> Brokers:

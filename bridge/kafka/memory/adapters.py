@@ -18,7 +18,7 @@ from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.triage import triage
 from bridge.kafka.memory.broker import BrokerError, MemoryBroker, ProducerSession
-from bridge.kafka.produce.publisher import OffsetCheck
+from bridge.kafka.produce.transactional import OffsetCheck
 
 __all__ = [
     "MemoryCursorStore",
@@ -32,7 +32,7 @@ __all__ = [
 
 
 class MemoryPublisher:
-    """Transactions on a :class:`MemoryBroker`; see `bridge.kafka.produce.publisher.KafkaPublisher`.
+    """Transactions on a :class:`MemoryBroker`; see `TransactionalPublisher`.
 
     As there, a producer lives from `open` to its first failure.
     """

@@ -1,7 +1,7 @@
 """Explains a slow producer: broker quotas and delivery time-outs."""
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
 
 from confluent_kafka import KafkaException, Producer
 
@@ -10,7 +10,7 @@ from bridge.kafka.client.errors import outage
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 
-__all__ = ["ThrottleLogger", "delivery_timeout_error"]
+__all__ = ["Replicas", "ThrottleLogger", "delivery_timeout_error", "undelivered_error"]
 
 _log = get_logger("bridge.kafka")
 
@@ -21,36 +21,70 @@ _NAMED = 3
 
 
 class ThrottleLogger:
-    """A client's ``throttle_cb``: logs, at a limited rate, that a quota throttles the relay."""
+    """Logs, at a limited rate, that a quota throttles the relay; also a ``throttle_cb``."""
 
     def __init__(self) -> None:
         self._log_limiter = LogRateLimiter(_QUIET_S)
 
     def __call__(self, event: Any) -> None:
         """Handle a librdkafka ``ThrottleEvent``."""
-        if event.throttle_time > 0 and self._log_limiter.due(event.broker_name):
+        self.log(event.broker_name, event.throttle_time)
+
+    def log(self, broker: str, throttle_s: float) -> None:
+        """Log a response's throttle time, unless it is 0."""
+        if throttle_s > 0 and self._log_limiter.due(broker):
             _log.warning(
                 "throttled",
-                broker=event.broker_name,
-                throttle_s=round(event.throttle_time, 3),
+                broker=broker,
+                throttle_s=round(throttle_s, 3),
                 hint="a quota of the brokers slows this client down; raise it (kafka-configs.sh "
                 "--entity-type clients or users) or expect that the relay falls behind",
             )
 
 
+class Replicas(NamedTuple):
+    """A partition's state in the brokers' metadata."""
+
+    has_leader: bool
+    in_sync: int
+    assigned: int
+
+
 def delivery_timeout_error(
     producer: Producer, records: int, partitions: Iterable[tuple[str, int]]
 ) -> UnavailableError:
-    """Return the error for records that were not delivered in time.
-
-    It is based on metadata: librdkafka retries internally and does not report the brokers' errors.
+    """Return `undelivered_error` from fresh metadata: librdkafka hides the errors that it retries.
 
     Args:
         partitions: the records' possible destinations.
     """
+    try:
+        topics = producer.list_topics(timeout=_TIMEOUT_S).topics
+    except KafkaException:
+        return undelivered_error(records, (), {}, "no broker responds")
+    replicas = {
+        (name, number): Replicas(one.leader >= 0, len(one.isrs), len(one.replicas))
+        for name, topic in topics.items()
+        for number, one in topic.partitions.items()
+    }
+    return undelivered_error(records, partitions, replicas)
+
+
+def undelivered_error(
+    records: int,
+    partitions: Iterable[tuple[str, int]],
+    replicas: Mapping[tuple[str, int], Replicas],
+    cause: str | None = None,
+) -> UnavailableError:
+    """Return the error for records that were not delivered in time.
+
+    Args:
+        replicas: the partitions that are known to exist.
+        cause: the last error, if one is known.
+    """
     what = f"{records} records were not delivered in time"
     hint = "check that the brokers are up and reachable"
-    if problems := _partition_problems(producer, partitions):
+    if problems := list(_problems(sorted(partitions), replicas)):
         more = len(problems) - _NAMED
         named = "; ".join(problems[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
         what = f"{what}: {named}"
@@ -58,22 +92,16 @@ def delivery_timeout_error(
             "bring the missing brokers back: a partition with fewer in-sync replicas than "
             "min.insync.replicas rejects writes"
         )
-    return outage(what, hint)
+    return outage(f"{what}: {cause}" if cause and not problems else what, hint)
 
 
-def _partition_problems(producer: Producer, partitions: Iterable[tuple[str, int]]) -> list[str]:
-    try:
-        topics = producer.list_topics(timeout=_TIMEOUT_S).topics
-    except KafkaException:
-        return ["no broker responds"]
-    found = []
-    for topic, number in sorted(partitions):
-        partition = topics[topic].partitions.get(number) if topic in topics else None
-        if partition is None:
-            found.append(f"{topic}[{number}] does not exist")
-        elif partition.leader < 0:
-            found.append(f"{topic}[{number}] has no leader")
-        elif len(partition.isrs) < len(partition.replicas):
-            in_sync, all_ = len(partition.isrs), len(partition.replicas)
-            found.append(f"{topic}[{number}] has {in_sync} of {all_} replicas in sync")
-    return found
+def _problems(
+    partitions: Iterable[tuple[str, int]], replicas: Mapping[tuple[str, int], Replicas]
+) -> Iterator[str]:
+    for topic, number in partitions:
+        if (found := replicas.get((topic, number))) is None:
+            yield f"{topic}[{number}] does not exist"
+        elif not found.has_leader:
+            yield f"{topic}[{number}] has no leader"
+        elif found.in_sync < found.assigned:
+            yield f"{topic}[{number}] has {found.in_sync} of {found.assigned} replicas in sync"

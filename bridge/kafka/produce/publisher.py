@@ -1,41 +1,29 @@
-"""The transactional publisher: commits records and their cursor in one Kafka transaction."""
+"""The publisher on librdkafka's transactional producer."""
 
 import threading
 import time
 import warnings
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.headers import Header
 from bridge.envelope.records import OutboundRecord
-from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.admin_calls import BrokerWait, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import outage, to_bridge_error, to_failure
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
-from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.diagnostics import ThrottleLogger, delivery_timeout_error
+from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
 
-__all__ = ["KafkaPublisher", "OffsetCheck"]
-
-OffsetCheck = Callable[[Mapping[PartitionId, int]], Failed | None]
-"""Receives the offset of a transaction's first record in each partition; a failure aborts it."""
+__all__ = ["KafkaPublisher"]
 
 _Delivered = Callable[[KafkaError | None, Message], None]
 
-INIT_TIMEOUT_S = 10.0
-WARM_TIMEOUT_S = 5.0
-FLUSH_TIMEOUT_S = 12.0
-"""Below the transaction time-out: records undelivered by then would be aborted anyway."""
 COMMIT_TRY_S = 5.0
-COMMIT_DEADLINE_S = 20.0
-"""How long a commit with an unknown outcome is retried; after that the cursor topic decides."""
-ABORT_TIMEOUT_S = 3.0
 SETTLED_S = 3600.0
 """How long the result of `_settle` stays valid; far below ``producer.id.expiration.ms``."""
 CLOSE_LIMIT_S = 2.0
@@ -47,34 +35,13 @@ _MASKED_ERRORS = (AttributeError, SystemError)
 lookup of the logger's method fails and replaces that error (confluent-kafka 2.16).
 """
 _UNKNOWN = -1
-_NOW = 0
-"""A timestamp that the client replaces by its clock."""
 
 
-class KafkaPublisher:
-    """Manages one transactional producer at a time.
+class KafkaPublisher(TransactionalPublisher):
+    """Hands each record to librdkafka, which sends it in the background."""
 
-    A producer lives from `open` to its first failure; after that only `open` is allowed.
-
-    Args:
-        transactional_id: the shard's stable name, by which producers fence each other.
-        cursor_topic, cursor_partition: the shard's partition of the cursor topic.
-        cursor_key: the key of the cursor record, for compaction.
-    """
-
-    def __init__(
-        self,
-        settings: KafkaSettings,
-        transactional_id: str,
-        cursor_topic: str,
-        cursor_partition: int,
-        cursor_key: bytes,
-    ) -> None:
-        self._settings = settings
-        self._id = transactional_id
-        self._cursor_topic = cursor_topic
-        self._cursor_partition = cursor_partition
-        self._cursor_key = cursor_key
+    def __init__(self, *arguments: Any, **keywords: Any) -> None:
+        super().__init__(*arguments, **keywords)
         self._producer: Producer | None = None
         self._warm: tuple[Producer | None, int] = (None, 0)
         self._settled: set[tuple[str, int]] = set()
@@ -85,41 +52,23 @@ class KafkaPublisher:
         self._throttled = ThrottleLogger()
 
     def warm(self, batch_bytes: int) -> None:
-        """Create and connect a producer, without fencing; `open` then uses it.
-
-        Raises:
-            BridgeError: the producer cannot be created, or no broker responds.
-        """
+        """Create and connect a producer, which `open` then uses."""
         producer = create_client(Producer, self._properties(batch_bytes))
         try:
-            fetch_metadata(producer, self._settings, self._cursor_topic, WARM_TIMEOUT_S)
+            fetch_metadata(producer, self._settings, self._cursor_topic, self.WARM_TIMEOUT_S)
         except KafkaException as e:
             raise to_bridge_error(e, f"connecting the producer {self._id}") from e
         self._warm = (producer, batch_bytes)
 
-    def open(self, batch_bytes: int) -> Failed | None:
-        """Create a producer and fence all earlier ones with this transactional id."""
-        self.close()
+    def _open(self, batch_bytes: int) -> None:
         self._settled_until = 0.0
         (warm, bytes_), self._warm = self._warm, (None, 0)
-        try:
-            producer = warm if warm is not None and bytes_ == batch_bytes else None
-            if producer is None:
-                producer = create_client(Producer, self._properties(batch_bytes))
-            self._producer = producer
-            self._init_transactions(producer)
-        except KafkaException as e:
-            self.close()
-            return to_failure(e, f"opening the producer {self._id}")
-        except BridgeError as e:
-            self.close()
-            return Failed(
-                Verdict.NEW_PRODUCER if isinstance(e, UnavailableError) else Verdict.STOP, e
-            )
-        return None
+        is_warm = warm is not None and bytes_ == batch_bytes
+        self._producer = warm if is_warm else create_client(Producer, self._properties(batch_bytes))
+        self._init_transactions(self._live())
 
     def _init_transactions(self, producer: Producer) -> None:
-        wait = BrokerWait(INIT_TIMEOUT_S, self._settings)
+        wait = BrokerWait(self.INIT_TIMEOUT_S, self._settings)
         while True:
             try:
                 return producer.init_transactions(_STEP_S)
@@ -129,7 +78,6 @@ class KafkaPublisher:
                     raise wait.explained(e.args[0]) from e
 
     def begin(self) -> Failed | None:
-        """Begin a transaction."""
         if (now := time.monotonic()) > self._settled_until:
             self._settled, self._settled_until = set(), now + SETTLED_S
         self._begun.clear()
@@ -144,7 +92,7 @@ class KafkaPublisher:
         """Queue records, in order; waits while the client's queue is full."""
         produce: Callable[..., None] = self._live().produce
         open_for_more = self._open_for_more
-        deadline = Deadline(FLUSH_TIMEOUT_S)
+        deadline = Deadline(self.FLUSH_TIMEOUT_S)
         for topic, partition, key, value, timestamp_ms, headers in records:
             callback = None
             if (topic, partition) not in open_for_more:
@@ -165,27 +113,13 @@ class KafkaPublisher:
                     return self._abort(to_failure(self._cause_of(e), f"producing to {topic}"))
         return None
 
-    def commit(
-        self, cursor: bytes, headers: Sequence[Header] = (), check: OffsetCheck | None = None
-    ) -> Failed | None:
-        """Send the cursor, wait for all deliveries, and commit unless `check` fails.
-
-        After a failure it is not known whether the transaction was committed: the next producer
-        learns it from the cursor topic.
-        """
-        where = (self._cursor_topic, self._cursor_partition, self._cursor_key)
-        if failure := self.send([OutboundRecord(*where, cursor, _NOW, list(headers))]):
-            return failure
-        return self._flush() or self._checked(check) or self._commit(self._live())
+    def _deliver(self, check: OffsetCheck | None) -> Failed | None:
+        return self._flush() or self._checked(check)
 
     def abort_with(
         self, records: Iterable[OutboundRecord], check: OffsetCheck | None = None
     ) -> Failed | None:
-        """Write records only to abort them, and drop the producer.
-
-        The abort markers also end this shard's hanging transactions in those partitions.
-        """
-        if failure := self.begin() or self.send(records) or self._flush() or self._checked(check):
+        if failure := self.begin() or self.send(records) or self._deliver(check):
             return failure
         try:
             self._live().abort_transaction(COMMIT_TRY_S)
@@ -196,7 +130,6 @@ class KafkaPublisher:
         return None
 
     def close(self) -> None:
-        """Drop the producer with everything queued in it; an open transaction is aborted."""
         producer, self._producer = self._producer, None
         if producer is not None:
             producer.purge()
@@ -248,7 +181,7 @@ class KafkaPublisher:
         return failure and self._abort(failure)
 
     def _flush(self) -> Failed | None:
-        deadline = Deadline(FLUSH_TIMEOUT_S)
+        deadline = Deadline(self.FLUSH_TIMEOUT_S)
         try:
             while (left := self._live().flush(_STEP_S)) > 0:
                 if deadline.expired:
@@ -288,13 +221,13 @@ class KafkaPublisher:
     def _masked_failure(self) -> Failed:
         """Recover the error that `_MASKED_ERRORS` replaced: an abort raises it again."""
         try:
-            self._live().abort_transaction(ABORT_TIMEOUT_S)
+            self._live().abort_transaction(self.ABORT_TIMEOUT_S)
         except KafkaException as e:
             return to_failure(e, "delivering records")
         return _stuck("the client failed to deliver records and did not say why")
 
-    def _commit(self, producer: Producer) -> Failed | None:
-        deadline = Deadline(COMMIT_DEADLINE_S)
+    def _commit(self) -> Failed | None:
+        producer, deadline = self._live(), Deadline(self.COMMIT_DEADLINE_S)
         while True:
             try:
                 producer.commit_transaction(COMMIT_TRY_S)
@@ -316,7 +249,7 @@ class KafkaPublisher:
         if producer is not None and failure.verdict is not Verdict.FENCED:
             producer.purge()
             try:
-                producer.abort_transaction(ABORT_TIMEOUT_S)
+                producer.abort_transaction(self.ABORT_TIMEOUT_S)
             except KafkaException as e:
                 failure.error.add_note(f"the abort failed too: {e}")
         self.close()

@@ -6,7 +6,8 @@ from itertools import groupby
 from bridge.config import Config, Journal, Topics
 from bridge.config.security import KafkaSecurity
 from bridge.envelope.topic_names import TopicNames, collision_key
-from bridge.kafka.factory import topic_names
+from bridge.kafka.factory import kafka_settings, topic_names
+from bridge.kafka.produce.choice import librdkafka_reason
 from bridge.ops.check.result import CheckResult, catch_errors
 from bridge.ops.check.schemas import check_folder
 
@@ -21,6 +22,7 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
     security = KafkaSecurity(config.kafka.properties)
     yield CheckResult("ok", ABOUT, f"Kafka protocol {security}")
     yield from (CheckResult("warning", ABOUT, w.what, w.hint) for w in security.warnings())
+    yield from catch_errors(ABOUT, _publisher(config))
     for name in journals:
         journal = config.journals[name]
         install = f", install {journal.install}" if journal.install else ""
@@ -38,6 +40,13 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
             yield from catch_errors(ABOUT, check_folder(records.schemas))
         yield from _check_map(config.topics_of(name), topic_names(config, name))
     yield CheckResult("ok", ABOUT, _topics(config.topics))
+
+
+def _publisher(config: Config) -> Iterator[CheckResult]:
+    reason = librdkafka_reason(config.kafka.publisher, kafka_settings(config))
+    yield CheckResult(
+        "ok", ABOUT, f"publisher librdkafka: {reason}" if reason else "publisher bulk"
+    )
 
 
 def _topics(topics: Topics) -> str:

@@ -1,19 +1,21 @@
-"""Garbage collector and allocator settings for a process that only runs a relay or a projection."""
+"""Interpreter and allocator settings for a process that only runs a relay or a projection."""
 
 import ctypes
 import gc
 import platform
+import sys
 
-__all__ = ["disable_fastbins", "tune_gc"]
+__all__ = ["tune_gc", "tune_relay"]
 
 YOUNG_OBJECTS = 200_000
 """Net container allocations between collections; more than a full page of rows creates."""
 
-_M_MXFAST = 1
-"""The parameter of ``mallopt`` for the largest block that goes into a fastbin.
+_SWITCH_S = 0.0005
+"""How long a thread waits for the interpreter lock after each response; by default 5 ms."""
 
-https://man7.org/linux/man-pages/man3/mallopt.3.html
-"""
+_REUSED_BYTES = 32 * 2**20
+# https://man7.org/linux/man-pages/man3/mallopt.3.html
+_M_MXFAST, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = 1, -1, -3
 
 
 def tune_gc() -> None:
@@ -28,11 +30,16 @@ def tune_gc() -> None:
     gc.set_threshold(YOUNG_OBJECTS, 20, 20)
 
 
-def disable_fastbins() -> None:
-    """Have glibc merge small blocks when they are freed; do nothing with another C library.
+def tune_relay() -> None:
+    """Switch threads sooner, and tune the allocator if it is glibc's.
 
-    The Kafka client allocates a block for each header, and frees it without the interpreter lock.
-    With fastbins, the next large allocation merges all those blocks, and usually holds that lock.
+    librdkafka allocates a block for each header, and frees it without the interpreter lock. With
+    fastbins, the next large allocation merges all those blocks, and usually holds that lock.
+    Buffers of megabytes would be mapped and faulted in anew for each request.
     """
+    sys.setswitchinterval(_SWITCH_S)
     if platform.libc_ver()[0] == "glibc":
-        ctypes.CDLL(None).mallopt(_M_MXFAST, 0)
+        mallopt = ctypes.CDLL(None).mallopt
+        mallopt(_M_MXFAST, 0)
+        mallopt(_M_MMAP_THRESHOLD, _REUSED_BYTES)
+        mallopt(_M_TRIM_THRESHOLD, _REUSED_BYTES)

@@ -6,7 +6,7 @@ It only saves time. A takeover still fences first, and then reads cursor and hea
 from dataclasses import dataclass
 
 from bridge.errors import BridgeError
-from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.logs import get_logger
@@ -30,7 +30,7 @@ class ShardClients:
         heads: the published heads; None for orderings that do not use them.
     """
 
-    publisher: KafkaPublisher
+    publisher: TransactionalPublisher
     cursors: KafkaCursorStore
     heads: KafkaHeads | None
 

@@ -17,7 +17,7 @@ from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
-from bridge.kafka.produce.publisher import OffsetCheck
+from bridge.kafka.produce.transactional import OffsetCheck
 
 __all__ = [
     "CursorStore",
@@ -35,7 +35,7 @@ __all__ = [
 
 
 class Publisher(Protocol):
-    """The port to transactional publishing; see `bridge.kafka.produce.publisher.KafkaPublisher`."""
+    """The port to transactional publishing; see `TransactionalPublisher`."""
 
     def open(self, batch_bytes: int) -> Failed | None:
         """Create a producer and fence all earlier ones."""
@@ -43,7 +43,7 @@ class Publisher(Protocol):
     def begin(self) -> Failed | None:
         """Begin a transaction."""
 
-    def send(self, records: Sequence[OutboundRecord]) -> Failed | None:
+    def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
         """Queue records, in order."""
 
     def commit(

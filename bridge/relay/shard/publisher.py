@@ -24,7 +24,7 @@ from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import (
-    records_with_transaction_header,
+    MarkedRecords,
     resumed_header,
     transaction_header,
     with_transaction_header,
@@ -217,8 +217,7 @@ class ShardPublisher:
         sent = 0
         for chunk in _chunks(steps, self._limits.chunk_rows):
             rows = [step.row for step in chunk if step.row is not None]
-            records = records_with_transaction_header(rows, begins, begun)
-            if failure := self.publisher.send(records):
+            if failure := self.publisher.send(MarkedRecords(rows, begins, begun)):
                 return failure
             sent += len(chunk)
             prefetch()

@@ -19,13 +19,13 @@ _KEYS = st.builds(RowKey, st.sampled_from("abcdef"), st.integers(1, 6))
 
 class _LateMarker:
     def mark_late(self, row):
-        return row._replace(records=(f"{row.records[0]} late",))
+        return row._replace(records=tuple(f"{record} late" for record in row.records))
 
 
 def _block(keys):
     rows = [JournalRow(*key, b"", (), 0, None, None, (), (at + 1,)) for at, key in enumerate(keys)]
-    records = [f"{key.persistence_id}/{key.sequence_nr}" for key in keys]
-    partitions = [(key.persistence_id, 0) for key in keys]
+    partitions = [tuple((key[0], n) for n in range(key.sequence_nr % 3)) for key in keys]
+    records = [(f"{key[0]}/{key[1]}",) * len(of) for key, of in zip(keys, partitions, strict=True)]
     return EncodedBlock(rows, records, [10 * key.sequence_nr for key in keys], partitions)
 
 
@@ -65,7 +65,7 @@ def test_blocks_change_no_transaction(
 
 
 def test_a_limit_cuts_a_block_and_only_its_last_part_ends_the_page():
-    block = _block([RowKey("a", number) for number in range(1, 8)])
+    block = _block([RowKey("a", number) for number in range(1, 21, 3)])
     found, *_ = _transactions([block], _settings(BatchLimits(3, 1_000, 10)))
     assert [(taken, position) for _, taken, position in found] == [
         (3, SequencePosition(3)),

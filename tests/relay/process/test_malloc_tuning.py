@@ -9,7 +9,7 @@ import pytest
 # Prints how many of 1,000 freed blocks are in fastbins: `smblks`, the third field of `mallinfo`.
 _COUNT_FASTBIN_BLOCKS = """
 import ctypes, platform
-from bridge.relay.process.memory_tuning import disable_fastbins
+from bridge.relay.process.memory_tuning import tune_relay
 
 class Info(ctypes.Structure):
     _fields_ = [("fields", ctypes.c_int * 10)]
@@ -19,7 +19,7 @@ libc.malloc.restype, libc.free.argtypes, libc.mallinfo.restype = (
     ctypes.c_void_p, [ctypes.c_void_p], Info
 )
 {before}
-disable_fastbins()
+tune_relay()
 for block in [libc.malloc(40) for _ in range(1000)]:
     libc.free(block)
 print(libc.mallinfo().fields[2])

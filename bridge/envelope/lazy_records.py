@@ -1,0 +1,74 @@
+"""The raw records of a block of rows, built only when they are sent."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import overload
+
+from bridge.core.model.rows import JournalRow
+from bridge.core.relay.batching import Targets
+from bridge.envelope.headers import HeaderFactory, Kind
+from bridge.envelope.outbound import OutboundRecord, new_record
+
+__all__ = ["LazyRecords"]
+
+_OfRow = tuple[OutboundRecord, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class LazyRecords(Sequence[_OfRow]):
+    """For each of some rows that were checked already, its raw records.
+
+    Headers are several times as many objects as the rest of a row. The bulk publisher needs none of
+    them, and for librdkafka they take no memory in the queue.
+
+    Attributes:
+        timestamps_ms: of the records, which need not be the event times.
+    """
+
+    factory: HeaderFactory
+    rows: Sequence[JournalRow]
+    keys: Sequence[bytes]
+    kinds: Sequence[Kind]
+    targets: Sequence[Targets]
+    timestamps_ms: Sequence[int]
+
+    def fields(self) -> list[bytes]:
+        """Return for each row what `record_fields` returns for its records."""
+        return self.factory.record_fields(self.rows, self.keys, self.kinds)
+
+    def flattened(self) -> Iterator[OutboundRecord]:
+        """Yield the records of all rows."""
+        built = self.factory.headers(self.rows, self.kinds)
+        columns = (self.rows, self.keys, self.targets, self.timestamps_ms, built)
+        records = [
+            (topic, partition, key, row[2], timestamp_ms, headers)
+            for row, key, targets, timestamp_ms, headers in zip(*columns, strict=True)
+            for topic, partition in targets
+        ]
+        return map(new_record, records)
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+    def __iter__(self) -> Iterator[_OfRow]:
+        records = self.flattened()
+        return (tuple(islice(records, len(targets))) for targets in self.targets)
+
+    @overload
+    def __getitem__(self, at: int) -> _OfRow: ...
+    @overload
+    def __getitem__(self, at: slice) -> "LazyRecords": ...
+    def __getitem__(self, at: int | slice) -> "_OfRow | LazyRecords":
+        if isinstance(at, int):
+            index = range(len(self))[at]
+            [records] = self[index : index + 1]
+            return records
+        return replace(
+            self,
+            rows=self.rows[at],
+            keys=self.keys[at],
+            kinds=self.kinds[at],
+            targets=self.targets[at],
+            timestamps_ms=self.timestamps_ms[at],
+        )

@@ -1,0 +1,61 @@
+"""Which publisher `kafka.publisher` and the properties select."""
+
+import pytest
+
+from bridge.errors import ConfigError, SetupError
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce import choice
+from bridge.kafka.produce.bulk.publisher import BulkPublisher
+from bridge.kafka.produce.publisher import KafkaPublisher
+from tests.logs.capture import capture_logs
+
+_SCRAM = {
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanisms": "SCRAM-SHA-512",
+    "sasl.username": "relay",
+    "sasl.password": "secret",
+}
+
+
+def _chosen(wanted, properties):
+    choice._chosen.cache_clear()
+    with capture_logs() as logs:
+        found = {choice.chosen_publisher(wanted, KafkaSettings("a:1", properties)) for _ in "12"}
+    [line] = logs
+    return found.pop(), line["publisher"], line.get("why")
+
+
+@pytest.mark.parametrize("wanted", ["auto", "bulk"])
+@pytest.mark.parametrize(
+    "properties",
+    [{}, _SCRAM, {"compression.type": "zstd", "client.id": "a", "fetch.min.bytes": "9"}],
+)
+def test_bulk_is_chosen_and_logged_once(wanted, properties):
+    assert _chosen(wanted, properties) == (BulkPublisher, "bulk", None)
+
+
+@pytest.mark.parametrize(
+    "name", ["compression.level", "debug", "ssl.engine.id", "socket.timeout.ms"]
+)
+def test_a_property_that_bulk_would_ignore_needs_librdkafka(name):
+    why = f"only librdkafka supports {name}"
+    assert _chosen("auto", {name: "1"}) == (KafkaPublisher, "librdkafka", why)
+    with pytest.raises(ConfigError, match=f"kafka.publisher is bulk, but {why}"):
+        _chosen("bulk", {name: "1"})
+
+
+def test_librdkafka_can_be_selected():
+    assert _chosen("librdkafka", {})[0] is KafkaPublisher
+
+
+def test_kerberos_needs_its_package(monkeypatch):
+    monkeypatch.setattr(choice, "find_spec", lambda _: None)
+    assert _chosen("auto", {"security.protocol": "SASL_PLAINTEXT"})[0] is KafkaPublisher
+
+
+@pytest.mark.parametrize(
+    ("error", "kind"), [(SetupError("unknown CA"), KafkaPublisher), (None, BulkPublisher)]
+)
+def test_librdkafka_stays_if_python_does_not_trust_the_brokers(monkeypatch, error, kind):
+    monkeypatch.setattr(choice, "certificate_error", lambda *_: error)
+    assert _chosen("auto", {"security.protocol": "SSL"})[0] is kind
