@@ -4,7 +4,7 @@ Prints Markdown tables to standard output, and each single measurement to standa
 """
 
 import argparse
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,7 @@ from benchmarks.harness.latency import measure_latency
 from benchmarks.harness.outbox import Workload
 from benchmarks.harness.publishers import Deploy, deploy_bridge, deploy_debezium, start_worker
 from benchmarks.harness.report import Comparison, figures_table, ratios_table
-from benchmarks.harness.rounds import alternate, logged
+from benchmarks.harness.rounds import each_round, logged
 from benchmarks.harness.servers import MARIADB, POSTGRES, start_database, start_kafka
 from benchmarks.harness.sides import DEBEZIUM, SIDES
 from benchmarks.harness.trial import Trial, open_trial
@@ -58,12 +58,12 @@ def _parse_options() -> argparse.Namespace:
     add = parser.add_argument
     add("--only", nargs="+", choices=SIDES, default=list(SIDES), help="orderings of bridge")
     add("--skip", nargs="+", choices=_PARTS, default=[], action="extend", help="parts to leave out")
-    add("--rows", type=int, default=300_000, help="backlog to drain")
-    add("--rounds", type=int, default=3, help="measurements of each side")
+    add("--rows", type=int, default=200_000, help="backlog to drain")
+    add("--rounds", type=int, default=5, help="measurements of each side")
     add("--warm-ups", type=int, default=2, help="drains that are not measured")
     add("--broker-warm-up", type=int, default=30, help="seconds of small transactions")
     add("--rate", type=int, default=1_000, help="rows/s of a latency run")
-    add("--seconds", type=int, default=10, help="length of a latency run")
+    add("--seconds", type=int, default=6, help="length of a latency run")
     add("--chart", type=Path, help="SVG file to write")
     return parser.parse_args()
 
@@ -83,15 +83,15 @@ def _sides_of(product: str, options: argparse.Namespace) -> dict[str, Deploy]:
 
 def _compare(
     product: str, kafka: KafkaBroker, options: argparse.Namespace, *, replicated: bool
-) -> Mapping[str, Mapping[str, float]]:
-    """Return the medians of each side on one database."""
+) -> Mapping[str, Mapping[str, Sequence[float]]]:
+    """Return the figures of each side on one database."""
     with ExitStack() as running:
         database = running.enter_context(start_database(product))
         sides = _sides_of(product, options)
         if "debezium" not in options.skip:
             worker = running.enter_context(start_worker(product, kafka.bootstrap_servers))
             sides = {DEBEZIUM: partial(deploy_debezium, worker), **sides}
-        figures: dict[str, dict[str, float]] = {side: {} for side in sides}
+        figures: dict[str, dict[str, Sequence[float]]] = {side: {} for side in sides}
 
         def run(side: str, measure: Callable[[Trial], _Result]) -> _Result:
             with open_trial(database, kafka, sides[side], Workload()) as trial:
@@ -102,22 +102,21 @@ def _compare(
             side = next(iter(sides))
             logged(f"warm-up on {product}, {side}", partial(run, side, measure))
 
-        def compare(measure: Callable[[Trial], tuple[float, ...]], rounds: int) -> None:
+        def compare(measure: Callable[[Trial], tuple[float, ...]]) -> None:
             runs = {side: partial(run, side, measure) for side in sides}
-            for side, result in alternate(runs, rounds).items():
-                figures[side] |= result._asdict()
+            for side, results in each_round(runs, options.rounds).items():
+                figures[side] |= zip(results[0]._fields, zip(*results, strict=True), strict=True)
 
         drains = not replicated and "drain" not in options.skip
         drain = partial(measure_drain, rows=options.rows if drains else options.rows // 3)
         for _ in range(options.warm_ups):
             warm_up(drain)
         if drains:
-            compare(drain, options.rounds)
+            compare(drain)
         if replicated or "latency" not in options.skip:
             if options.warm_ups:
                 warm_up(partial(measure_latency, rate=_WARM_UP_RATE, seconds=options.seconds))
-            rounds = options.rounds if product == POSTGRES else 1  # keeps the run short
-            compare(partial(measure_latency, rate=options.rate, seconds=options.seconds), rounds)
+            compare(partial(measure_latency, rate=options.rate, seconds=options.seconds))
     return figures
 
 

@@ -15,7 +15,7 @@ from benchmarks.usage import peak_mb
 from bridge.config import load_config
 from bridge.logs import configure_logging
 from bridge.relay.factory import assemble_relay
-from bridge.relay.process.memory_tuning import tune_gc
+from bridge.relay.process.memory_tuning import tune_gc, tune_relay
 
 __all__ = ["Measured", "measure_relay", "peak_mb"]
 
@@ -47,6 +47,7 @@ def measure_relay(setting: Setting, rows: int, config: Path | None = None) -> Me
 
 def _main() -> None:
     configure_logging("warning")
+    tune_relay()
     relay = assemble_relay(load_config(Path(sys.argv[1]), {}), JOURNAL, until_caught_up=True)
     tune_gc()
     began = time.perf_counter()

@@ -19,13 +19,18 @@ JOURNAL = "orders"
 TAG = "orders"
 
 _FILL = """
-INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, tags, timestamp_ms)
+INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, tags, timestamp_ms,
+                           metadata)
 SELECT 'order-' || n %% %(entities)s, n / %(entities)s + 1, 'OrderPlaced',
        convert_to(json_build_object('order', n, 'customer', md5(n::text), 'note', repeat('x', 120))
                   ::text, 'UTF8'),
-       ARRAY['orders'], 1700000000000 + n
+       {rest}
 FROM generate_series(0, %(last)s) AS n
 """
+_UNIFORM = "ARRAY['orders'], 1700000000000 + n / 1000, '{}'::jsonb"
+_VARIED = """CASE n %% 2 WHEN 0 THEN ARRAY['orders'] ELSE ARRAY['orders', 'audit'] END,
+1700000000000 + 7 * n,
+jsonb_build_object('traceparent', '00-' || md5(n::text) || '-00f067aa0ba902b7-01')"""
 
 
 @dataclass(frozen=True)
@@ -57,12 +62,17 @@ class Setting:
         YAML(typ="safe").dump(config, path)
         return path
 
-    def fill(self, rows: int, entities: int = 20_000) -> None:
-        """Put exactly `rows` events of so many entities into the journal."""
+    def fill(self, rows: int, entities: int = 20_000, *, varied: bool = False) -> None:
+        """Put exactly `rows` events of so many entities into the journal.
+
+        Args:
+            varied: each has its own time and a trace header, and every other one a second tag.
+        """
         open_installer(load_config(self.write_config(), {}), JOURNAL).install(None)
         with psycopg.connect(self.url, autocommit=True) as conn:
             conn.execute("TRUNCATE bridge_events")
-            conn.execute(_FILL, {"last": rows - 1, "entities": entities})
+            fill = _FILL.format(rest=_VARIED if varied else _UNIFORM)
+            conn.execute(fill, {"last": rows - 1, "entities": entities})
             conn.execute("VACUUM ANALYZE bridge_events")
 
 

@@ -14,7 +14,7 @@ from bridge.core.model.positions import WatermarkPosition
 from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.logs import configure_logging
 from bridge.relay.factory import assemble_relay
-from bridge.relay.process.memory_tuning import disable_fastbins, tune_gc
+from bridge.relay.process.memory_tuning import tune_gc, tune_relay
 from bridge.relay.shard.observer import CommitReport, ShardObserver
 
 __all__ = ["Timed", "time_relay"]
@@ -56,7 +56,7 @@ class _TimedRelay(ShardObserver):
 
     def run(self) -> Timed:
         tune_gc()
-        disable_fastbins()
+        tune_relay()
         self._relay.run()
         if self._published != self._rows:
             raise RuntimeError(f"{self._published} rows were published instead of {self._rows}")

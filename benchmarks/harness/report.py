@@ -1,7 +1,7 @@
 """Formats results as Markdown tables."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from statistics import quantiles
+from statistics import median, quantiles
 from typing import NamedTuple
 
 from benchmarks.harness.sides import DEBEZIUM
@@ -12,6 +12,7 @@ __all__ = [
     "figures_table",
     "label_of",
     "ratio_with_quartiles",
+    "ratio_with_range",
     "ratios_table",
     "table",
     "value_of",
@@ -28,11 +29,19 @@ FIGURES = {
 
 
 class Comparison(NamedTuple):
-    """The results on one database and one cluster: side → figure → median."""
+    """The results on one database and one cluster: side → figure → its value in each round."""
 
     product: str
     brokers: int
-    sides: Mapping[str, Mapping[str, float]]
+    rounds: Mapping[str, Mapping[str, Sequence[float]]]
+
+    @property
+    def sides(self) -> Mapping[str, Mapping[str, float]]:
+        """Side → figure → median."""
+        return {
+            side: {name: median(values) for name, values in figures.items()}
+            for side, figures in self.rounds.items()
+        }
 
     @property
     def title(self) -> str:
@@ -75,20 +84,22 @@ def figures_table(comparisons: Sequence[Comparison]) -> str:
 
 
 def ratios_table(comparisons: Sequence[Comparison]) -> str:
-    """Return bridge's ratios to Debezium."""
+    """Return the median and the range of bridge's ratios to Debezium within a round."""
     rows = (
         [comparison.title, label_of(side)]
         + [
-            _ratio(name, figures[name] / baseline[name]) if name in figures else ""
+            ratio_with_range(figures[name], baseline[name]) if name in figures else ""
             for name in FIGURES
         ]
         for comparison in comparisons
-        if (baseline := comparison.sides.get(DEBEZIUM))
-        for side, figures in comparison.sides.items()
+        if (baseline := comparison.rounds.get(DEBEZIUM))
+        for side, figures in comparison.rounds.items()
         if side != DEBEZIUM
     )
     return table(["ratio to Debezium", "", *(heading for heading, _ in FIGURES.values())], rows)
 
 
-def _ratio(figure: str, ratio: float) -> str:
-    return f"{ratio:.3f}" if figure == "peak_mb" else f"{ratio:.2f}"
+def ratio_with_range(values: Sequence[float], baseline: Sequence[float]) -> str:
+    """Return the median of the rounds' ratios, with the lowest and the highest."""
+    ratios = [value / other for value, other in zip(values, baseline, strict=True)]
+    return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"

@@ -6,20 +6,27 @@ from collections.abc import Callable, Mapping, Sequence
 from statistics import median
 from typing import TypeVar
 
-__all__ = ["alternate", "logged", "medians", "rotated"]
+__all__ = ["alternate", "each_round", "logged", "medians", "rotated"]
 
 Figures = TypeVar("Figures", bound=tuple[float, ...])
 """A named tuple of numbers."""
 
 
 def alternate(measurements: Mapping[str, Callable[[], Figures]], rounds: int) -> dict[str, Figures]:
-    """Run each measurement once per round, each round starting with the next; return medians."""
+    """Return the medians of `each_round`."""
+    return {name: medians(found) for name, found in each_round(measurements, rounds).items()}
+
+
+def each_round(
+    measurements: Mapping[str, Callable[[], Figures]], rounds: int
+) -> dict[str, list[Figures]]:
+    """Run each measurement once per round, each round starting with the next."""
     names = list(measurements)
     results: dict[str, list[Figures]] = {name: [] for name in names}
     for number in range(rounds):
         for name in rotated(names, number):
             results[name].append(logged(f"round {number + 1}, {name}", measurements[name]))
-    return {name: medians(figures) for name, figures in results.items()}
+    return results
 
 
 def rotated(names: Sequence[str], number: int) -> list[str]:
