@@ -156,7 +156,7 @@ class Connections:
         try:
             async with asyncio.timeout(_CONNECT_S):
                 await connection.connect()
-        except (errors.KafkaError, OSError, ValueError) as e:  # ValueError: SCRAM, or a host name
+        except Exception as e:  # each SASL mechanism has errors of its own
             raise NotSentError(f"broker {address}: {_text(e)}") from e
         return connection
 
