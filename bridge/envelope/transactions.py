@@ -12,7 +12,7 @@ from bridge.envelope.records import OutboundRecord
 
 __all__ = [
     "ABORT_ONLY_ID",
-    "MarkedRecords",
+    "TransactionRecords",
     "is_from_another_journal",
     "resumed_header",
     "transaction_header",
@@ -75,7 +75,7 @@ def with_transaction_header(
     return record._replace(headers=[*record.headers, begins])
 
 
-class MarkedRecords(Iterable[OutboundRecord]):
+class TransactionRecords(Iterable[OutboundRecord]):
     """The records of some rows, as `with_transaction_header` would return them.
 
     A publisher may use the attributes instead, and add the header itself.
@@ -98,11 +98,11 @@ class MarkedRecords(Iterable[OutboundRecord]):
             part.flattened() if isinstance(part, LazyRecords) else chain.from_iterable(part)
             for part in self.parts
         )
-        unmarked = set(self.beginning)
-        while unmarked:
+        without_header = set(self.beginning)
+        while without_header:
             record = next(records)
-            if record[:2] in unmarked:
-                unmarked.remove(record[:2])
+            if record[:2] in without_header:
+                without_header.remove(record[:2])
                 record = record._replace(headers=[*record.headers, self.header])
             yield record
         yield from records

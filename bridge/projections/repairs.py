@@ -172,7 +172,7 @@ class Repairs:
         return cause
 
     def _busy(self) -> UnavailableError:
-        what = f"projection {self._name}: other transactions have won {_MAX_CONFLICTS} times"
+        what = f"projection {self._name}: {_MAX_CONFLICTS} tries conflicted with other transactions"
         return UnavailableError(what, "run this again", code="database-unavailable")
 
     def _audit(

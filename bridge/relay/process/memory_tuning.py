@@ -35,7 +35,7 @@ def tune_relay() -> None:
 
     librdkafka allocates a block for each header, and frees it without the interpreter lock. With
     fastbins, the next large allocation merges all those blocks, and usually holds that lock.
-    Buffers of megabytes would be mapped and faulted in anew for each request.
+    By default, glibc also maps new pages for each request's buffers of megabytes.
     """
     sys.setswitchinterval(_SWITCH_S)
     if platform.libc_ver()[0] == "glibc":

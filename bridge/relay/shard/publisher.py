@@ -24,7 +24,7 @@ from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import (
-    MarkedRecords,
+    TransactionRecords,
     resumed_header,
     transaction_header,
     with_transaction_header,
@@ -217,7 +217,7 @@ class ShardPublisher:
         sent = 0
         for chunk in _chunks(steps, self._limits.chunk_rows):
             rows = [step.row for step in chunk if step.row is not None]
-            if failure := self.publisher.send(MarkedRecords(rows, begins, begun)):
+            if failure := self.publisher.send(TransactionRecords(rows, begins, begun)):
                 return failure
             sent += len(chunk)
             prefetch()

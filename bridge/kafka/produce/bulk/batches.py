@@ -20,7 +20,7 @@ from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord
 from bridge.envelope.record_bytes import VARINTS, SmallKeyCache, record_fields, varint, with_header
 from bridge.envelope.records import SEND_TIME
-from bridge.envelope.transactions import MarkedRecords
+from bridge.envelope.transactions import TransactionRecords
 from bridge.kafka.client.offsets import PartitionId
 
 __all__ = ["Compression", "PendingRecords", "RecordBatch", "compression_of"]
@@ -95,7 +95,7 @@ class PendingRecords:
     def add(self, records: Iterable[OutboundRecord]) -> None:
         """Append records, in order."""
         queues = self.by_partition
-        if not isinstance(records, MarkedRecords):
+        if not isinstance(records, TransactionRecords):
             for topic, partition, key, value, timestamp_ms, headers in records:
                 queues[topic, partition].extend((record_fields(key, value, headers), timestamp_ms))
             return

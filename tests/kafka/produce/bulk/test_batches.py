@@ -13,7 +13,7 @@ from bridge.core.relay.batching import EncodedBlock
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.topic_names import TopicNames
-from bridge.envelope.transactions import MarkedRecords, with_transaction_header
+from bridge.envelope.transactions import TransactionRecords, with_transaction_header
 from bridge.kafka.produce.bulk.batches import PendingRecords, compression_of
 
 _MAX = 2**63 - 1
@@ -93,7 +93,7 @@ def test_blocks_of_rows_become_the_same_records_as_single_rows(rows, block_rows)
     wanted = [with_transaction_header(r, _BEGINS, marked) for row in single for r in row.records]
     pending, begun, iterated = PendingRecords(), set(), []
     for encoded in encoder.encode_page(rows, _TOPICS, 1):
-        pending.add(records := MarkedRecords([encoded], _BEGINS, begun))
+        pending.add(records := TransactionRecords([encoded], _BEGINS, begun))
         iterated += records
     assert _read(pending) == _expected(wanted)
     assert (iterated, begun) == (wanted, marked)

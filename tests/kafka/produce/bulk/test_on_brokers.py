@@ -15,7 +15,7 @@ from bridge.core.relay.effects import Verdict
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.records import OutboundRecord, RowEncoder
 from bridge.envelope.topic_names import TopicNames
-from bridge.envelope.transactions import MarkedRecords
+from bridge.envelope.transactions import TransactionRecords
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
@@ -148,7 +148,9 @@ def test_a_java_consumer_finds_the_same_records_as_with_librdkafka(kafka, app, s
         odd = OutboundRecord(name, 0, b"", None, 1, [("null", None), ("bytes", b"\0"), ("no", "")])
         publisher = opened(kind, properties={"compression.type": codec})
         assert publisher.begin() is None
-        assert publisher.send(MarkedRecords(page, ("bridge_transaction", "1.0"), set())) is None
+        assert (
+            publisher.send(TransactionRecords(page, ("bridge_transaction", "1.0"), set())) is None
+        )
         assert (publisher.send([odd]) or publisher.commit(b"cursor")) is None
         assert publisher.abort_with([odd]) is None
     topics.await_visible(names, 60)
