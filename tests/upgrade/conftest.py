@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-_RELEASES = {"0.1.0": "e5c4f27", "0.2.0": "eff6f43"}
+_RELEASES = {"0.1.0": "e5c4f27", "0.2.0": "eff6f43", "0.3.0": "5b95784"}
 
 
 @pytest.fixture(scope="module", params=_RELEASES)

@@ -13,6 +13,8 @@ PUBLIC = [
     "bridge.alembic",
     "bridge.cli",
     "bridge.config",
+    "bridge.django",
+    "bridge.django.testing",
     "bridge.errors",
     "bridge.projections",
     "bridge.testing",

@@ -78,7 +78,10 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "released"),
-    [*product(["sqlite", "psycopg"], ["0.1.0", "0.2.0"]), ("mariadb", "0.2.0")],
+    [
+        *product(["sqlite", "psycopg"], ["0.1.0", "0.2.0", "0.3.0"]),
+        *product(["mariadb"], ["0.2.0", "0.3.0"]),
+    ],
     indirect=["released"],
 )
 def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, tmp_path, request):
@@ -102,7 +105,7 @@ def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, t
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("released", ["0.2.0"], indirect=True)  # 0.1.0 had no dead letters
+@pytest.mark.parametrize("released", ["0.2.0", "0.3.0"], indirect=True)  # 0.1.0 lacks dead letters
 @pytest.mark.parametrize("kind", ["sqlite", "psycopg", "mariadb"])
 def test_released_dead_letters_hold_their_entity_and_are_retried(
     kind, released, kafka, app, tmp_path, request

@@ -1,4 +1,4 @@
-"""This code resumes from a journal and topics recorded with each release: formats 1 and 2.
+"""This code resumes from a journal and topics recorded with each release: formats 1 to 3.
 
 Event a/1 is from before `init`; a/1 and a/2 are published; parked/1 has no payload and holds
 parked/2; a/3, parked/3 and b/1 wait in the outbox.
@@ -38,14 +38,14 @@ def _restore_topics(bridge, servers, app, version):
     producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True})
     for name, topic in recorded.items():
         for record in topic["records"]:
-            value = bytes.fromhex(record["value"])
+            value = None if record["value"] is None else bytes.fromhex(record["value"])
             for old, new in renamed.items():
-                value = value.replace(old.encode(), new.encode())
+                value = value and value.replace(old.encode(), new.encode())
             producer.produce(name, value, record["key"], 0, headers=record["headers"])
             assert producer.flush(30) == 0
 
 
-@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize("version", [1, 2, 3])
 def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(
     tmp_path, kafka, version
 ):
