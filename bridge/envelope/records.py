@@ -52,6 +52,9 @@ class TopicFacts:
             the broker's clock.
         append_time: the topic uses LogAppendTime, so no limit on timestamps applies.
         cleanup_policy: ``delete``, ``compact`` or both.
+        replicas: of the partition with the fewest; 0 if unknown.
+        min_in_sync: ``min.insync.replicas``; None if the cluster hides it.
+        unclean_elections: a replica that is not in sync may become the leader.
     """
 
     name: str
@@ -64,6 +67,9 @@ class TopicFacts:
     append_time: bool
     cleanup_policy: str = "delete"
     retention_bytes: int = -1
+    replicas: int = 0
+    min_in_sync: int | None = None
+    unclean_elections: bool = False
 
     @property
     def limits_time(self) -> bool:

@@ -36,6 +36,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "throttled": "A broker throttles this client.",
     "kafka_insecure": "The connection to Kafka is not fully protected.",
     "topic_setting_dropped": "The cluster refuses a topic setting; its own default applies.",
+    "topic_unsafe": "A setting of a topic can lose acknowledged records.",
+    "topic_replicas_unexpected": "A new topic's `min.insync.replicas` does not fit its replicas.",
     # Shards
     "attached": "Connected to the journal; reading continues after this position.",
     "database_switched_over": "The shard continues on a new primary that has lost nothing.",

@@ -14,6 +14,7 @@ from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_health, open_journal
+from bridge.kafka.admin.topic_risks import RiskLog
 from bridge.kafka.admin.topics import cursor_topic_name, dead_letter_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.membership import GroupMembership
@@ -123,6 +124,11 @@ class KafkaShardFactory:
         self._observer = observer
         self._cursor_topic = cursor_topic_name(config.app, journal)
         self._parked_topic = parked_topic_name(config.app, journal)
+        copies = config.journals[journal].capabilities.numbers_events
+        self._risks = RiskLog(
+            brokers.topics.broker_count,
+            dead_letter_topic_name(config.app, journal) if copies else None,
+        )
         self._internal: tuple[TopicFacts, TopicFacts] | None = None
         self._heads: HeadRecords | None = None
         self._standbys: dict[int, Standby] = {}
@@ -136,6 +142,8 @@ class KafkaShardFactory:
         self._internal = ensure_internal_topics(
             self._brokers.topics, self._config, self._journal, self._shards
         )
+        for topic in self._internal:  # a shard's first topic check sees the others
+            self._risks.note(topic)
         if not self._config.journals[self._journal].capabilities.has_commit_order:
             partitions = self._config.topics.partitions
             self._heads = HeadRecords(
@@ -235,6 +243,7 @@ class KafkaShardFactory:
             config.topics.max_topics,
             self._shards,
             compacted=[self._cursor_topic, self._parked_topic, *([heads.name] if heads else [])],
+            seen=self._risks.note,
         )
         routing = routing_of(config, journal)
         return ShardOutput(encoder, catalog, parking, BATCH_BYTES, heads, routing, schema_ids)

@@ -1,21 +1,31 @@
 """Topics as platform teams run them: their own settings, retention, and creation by others."""
 
+import json
 import os
 import shlex
 import subprocess
 import time
+from dataclasses import replace
 
 import pytest
 from ruamel.yaml import YAML
 
-from bridge.config import load_config
-from bridge.kafka.factory import kafka_topics
+from bridge.config import Journal, load_config
+from bridge.kafka.admin.topic_settings import (
+    COMPACTED_TOPIC_CONFIG,
+    TAG_TOPIC_CONFIG,
+    TopicDefaults,
+)
+from bridge.kafka.admin.topics import KafkaTopics
+from bridge.kafka.factory import kafka_settings, kafka_topics
 from tests.integration.administration import Administrator
+from tests.integration.sqlite_stage import SqliteStage
 from tests.services.kafka_jars import kafka_jars
 from tests.tiers import slow
 from tests.waiting import wait_until
 
 _WEEK_MS = 604_800_000
+_UNCLEAN = "unclean.leader.election.enable"
 
 
 def _settings(stage, *names):
@@ -150,3 +160,86 @@ def test_the_plan_lists_exactly_what_a_relay_creates(sqlite_stage):
     for name, (facts, settings) in found.items():
         assert facts.partitions == specs[name]["partitions"]
         assert specs[name]["config"].items() <= settings.items()
+        assert specs[name]["config"][_UNCLEAN] == "false"
+
+
+def _warnings(stage):
+    found = stage.bridge.end_of_call("check", "--connect", "--json")
+    assert found.code == 0, found.out
+    return [one for one in found.json["checks"] if one["level"] == "warning"]
+
+
+def _unsafe(ended):
+    """Return the reasons of a successful relay's `topic_unsafe` lines."""
+    assert ended.code == 0, ended.err
+    lines = (json.loads(line) for line in ended.err.splitlines() if "topic_unsafe" in line)
+    return sorted(line["why"] for line in lines)
+
+
+def test_topics_that_can_lose_records_are_named_and_the_hints_fix_them(sqlite_stage):
+    stage, administrator = sqlite_stage, Administrator(sqlite_stage.servers)
+    unclean = {_UNCLEAN: "true"}
+    names = [f"{stage.app}{end}" for end in (".red", "--orders--dlq", "--orders--cursors")]
+    for name, base in zip(names, (TAG_TOPIC_CONFIG,) * 2 + (COMPACTED_TOPIC_CONFIG,), strict=True):
+        administrator.create_topic(name, base | unclean)
+    stage.add("e", 1, tags="red,blue")
+    warnings = _warnings(stage)
+    assert sorted(one["what"].split()[1] for one in warnings) == sorted(names)
+    for _ in ("at the first use", "at the start"):
+        assert _unsafe(stage.drain()) == sorted(one["what"] for one in warnings)
+    assert sorted(stage.published()) == [("blue", "e/1"), ("red", "e/1")]
+
+    for one in warnings:
+        administrator.set_topic(one["what"].split()[1], *one["hint"].split()[1].split("="))
+    wait_until(lambda: not _warnings(stage), 60, "no warning")
+    assert _unsafe(stage.drain()) == []
+
+
+def test_a_limit_on_the_only_copies_is_named(sqlite_stage, monkeypatch):
+    stage = sqlite_stage
+    capabilities = load_config(stage.bridge.config, {}).journals["orders"].capabilities
+    monkeypatch.setattr(Journal, "capabilities", replace(capabilities, numbers_events=True))
+    limits = {"retention.ms": str(_WEEK_MS), "retention.bytes": str(10**9)}
+    Administrator(stage.servers).create_topic(f"{stage.app}--orders--dlq", limits)
+    named = sorted(one["what"] for one in _warnings(stage))
+    assert [what.split()[4] for what in named] == [
+        f"{key}={limits[key]}:" for key in sorted(limits)
+    ]
+    assert _unsafe(stage.drain()) == named
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(600)
+def test_new_topics_fit_a_cluster_with_two_replicas_and_unclean_elections(
+    private_kafka, tmp_path, app, monkeypatch
+):
+    """These are the defaults of Amazon MSK in two zones."""
+    cluster = private_kafka(3, {"default.replication.factor": "2", _UNCLEAN: "true"})
+    stage = SqliteStage(tmp_path, cluster.bootstrap_servers, app)
+    config = load_config(stage.bridge.config, {})
+
+    def in_sync_of(name, replicas=-1):
+        topics = KafkaTopics(kafka_settings(config), TopicDefaults(1, replicas))
+        return topics.ensure([f"{app}-{name}"])[f"{app}-{name}"].min_in_sync
+
+    stage.configure(topics={"partitions": 3})
+    stage.add("e", 1)
+    risks = _unsafe(stage.drain())
+    assert len(risks) == 4
+    assert all("min.insync.replicas=1 with 2 replicas" in risk for risk in risks), risks
+    assert in_sync_of("three", 3) == 2
+    with monkeypatch.context() as patch:  # the controller has another default than the brokers
+        patch.setattr(KafkaTopics, "_expected_replicas", lambda _: 3)
+        wait_until(lambda: in_sync_of("fewer") == 1, 60, "the lowered setting")
+        patch.setattr(KafkaTopics, "_expected_replicas", lambda _: 1)
+        wait_until(lambda: in_sync_of("more", 3) == 2, 60, "the raised setting")
+    Administrator(stage.servers).create_topic(f"{app}.single", TAG_TOPIC_CONFIG)
+    stage.add("single", 1, tags="single")
+    assert any("a single replica on a cluster of 3" in one["what"] for one in _warnings(stage))
+
+    needed = Administrator(stage.servers).leader(f"{app}.single")
+    cluster.stop(next(node for node in (1, 2, 3) if node != needed))
+    for entity in range(20):
+        stage.add(f"e{entity}", 1)
+    assert stage.drain().code == 0
+    assert len([one for one in stage.published() if one[0] == "red"]) == 21

@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from confluent_kafka import KafkaError
 
 from bridge.errors import SetupError
+from bridge.kafka.admin.topic_settings import IN_SYNC, UNCLEAN_ELECTIONS
 
 __all__ = ["accepted_settings", "is_refusal", "optional_settings", "require_accepted"]
 
@@ -21,7 +22,7 @@ _TUNING = frozenset(
 )
 """Settings that can be dropped without losing, duplicating or reordering events."""
 
-_KAFKA_DEFAULTS = {"min.insync.replicas": "1", "unclean.leader.election.enable": "false"}
+_KAFKA_DEFAULTS = {IN_SYNC: "1", UNCLEAN_ELECTIONS: "false"}
 """Settings that a topic inherits under the same name; assumed where brokers hide their own."""
 
 
@@ -45,12 +46,18 @@ def require_accepted(topic: str, error: KafkaError, user_settings: Collection[st
 
 
 def optional_settings(wanted: Mapping[str, str], brokers: Sequence[Mapping[str, str]]) -> set[str]:
-    """Return the tuning settings, and those whose wanted value is every broker's default."""
+    """Return the tuning settings, and those whose wanted value is every broker's default.
+
+    A tag or dead-letter topic is also created where unclean elections cannot be forbidden: a
+    refusal would park its events. The relay then warns of it, as of any existing topic.
+    """
     same = {
         name
         for name, default in _KAFKA_DEFAULTS.items()
         if all(found.get(name, default) == wanted.get(name) for found in brokers or [{}])
     }
+    if wanted.get("cleanup.policy") != "compact":
+        same.add(UNCLEAN_ELECTIONS)
     return (same | _TUNING) & wanted.keys()
 
 

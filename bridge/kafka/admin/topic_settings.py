@@ -5,15 +5,18 @@ from dataclasses import dataclass, field
 
 __all__ = [
     "COMPACTED_TOPIC_CONFIG",
+    "IN_SYNC",
     "NO_LIMIT_MS",
     "TAG_TOPIC_CONFIG",
+    "UNCLEAN_ELECTIONS",
     "TopicDefaults",
     "in_sync_settings",
 ]
 
 NO_LIMIT_MS = 2**63 - 1
 _FOREVER = str(NO_LIMIT_MS)
-_IN_SYNC = "min.insync.replicas"
+IN_SYNC = "min.insync.replicas"
+UNCLEAN_ELECTIONS = "unclean.leader.election.enable"
 
 TAG_TOPIC_CONFIG = {
     "cleanup.policy": "delete",
@@ -25,6 +28,8 @@ TAG_TOPIC_CONFIG = {
     "message.timestamp.type": "CreateTime",
     "message.timestamp.after.max.ms": _FOREVER,
     "message.timestamp.before.max.ms": _FOREVER,
+    # Such an election drops committed records, while the cursor stays. Amazon MSK allows it.
+    UNCLEAN_ELECTIONS: "false",
 }
 
 COMPACTED_TOPIC_CONFIG = {
@@ -32,7 +37,7 @@ COMPACTED_TOPIC_CONFIG = {
     "segment.bytes": str(16 * 1024 * 1024),
     "segment.ms": "600000",
     "min.cleanable.dirty.ratio": "0.1",
-    "unclean.leader.election.enable": "false",
+    UNCLEAN_ELECTIONS: "false",
 }
 
 
@@ -67,10 +72,10 @@ class TopicDefaults:
     @property
     def compacted_settings(self) -> dict[str, str]:
         """The settings of state topics. Retention or size limits could lose the relay's state."""
-        in_sync = {_IN_SYNC: self.config[_IN_SYNC]} if _IN_SYNC in self.config else {}
+        in_sync = {IN_SYNC: self.config[IN_SYNC]} if IN_SYNC in self.config else {}
         return {**COMPACTED_TOPIC_CONFIG, **in_sync}
 
 
 def in_sync_settings(replicas: int) -> dict[str, str]:
     """Require two in-sync replicas if there are three or more; else keep the broker's default."""
-    return {_IN_SYNC: "2"} if replicas >= 3 else {}
+    return {IN_SYNC: "2"} if replicas >= 3 else {}

@@ -1,13 +1,16 @@
 """Creates and describes topics, and names the internal ones."""
 
+import random
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import (
     AdminClient,
+    AlterConfigOpType,
     ClusterMetadata,
     ConfigEntry,
     ConfigResource,
@@ -29,7 +32,13 @@ from bridge.kafka.admin.topic_policy import (
     require_accepted,
 )
 from bridge.kafka.admin.topic_requirements import missing_topic
-from bridge.kafka.admin.topic_settings import NO_LIMIT_MS, TopicDefaults, in_sync_settings
+from bridge.kafka.admin.topic_settings import (
+    IN_SYNC,
+    NO_LIMIT_MS,
+    UNCLEAN_ELECTIONS,
+    TopicDefaults,
+    in_sync_settings,
+)
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import outage, to_bridge_error
@@ -107,9 +116,12 @@ class KafkaTopics:
         if not self.defaults.create:
             raise missing_topic(", ".join(names))
         self._refuse_collisions(names)
-        config = self._with_in_sync(config)
-        created = [name for name in names if self._create(name, partitions, config)]
+        expected = self._expected_replicas()
+        settings = _with_in_sync(config, expected)
+        created = [name for name in names if self._create(name, partitions, settings)]
         described = self._await(names)
+        for name in () if IN_SYNC in config else created:
+            self._correct_in_sync(described[name], expected)
         # Metadata names a leader some time before that broker has the log and serves it.
         self._list_offsets(_partitions(described[name] for name in created), OffsetKind.END)
 
@@ -119,7 +131,7 @@ class KafkaTopics:
         Raises:
             BridgeError: `create` would fail.
         """
-        config = self._with_in_sync(config)
+        config = _with_in_sync(config, self._expected_replicas())
         if self._refusal_of(name, partitions, config) is None:
             return []
         return list(self._negotiate(name, partitions, config)[1])
@@ -263,6 +275,12 @@ class KafkaTopics:
             raise to_bridge_error(e, "listing topic offsets") from e
         return {tp: answer.offset for tp, (answer,) in responses.items()}
 
+    def broker_count(self) -> int:
+        """Return the number of brokers. An offline broker is not listed, but its replicas are."""
+        cluster = self._metadata("counting brokers")
+        partitions = (one for topic in cluster.topics.values() for one in topic.partitions.values())
+        return len({*cluster.brokers, *(broker for one in partitions for broker in one.replicas)})
+
     def broker_settings(self) -> dict[str, dict[str, str]]:
         """Return each broker's settings, by broker id."""
         brokers = [str(broker) for broker in self._metadata("listing brokers").brokers]
@@ -349,17 +367,52 @@ class KafkaTopics:
                     code="topic-collision",
                 )
 
-    def _with_in_sync(self, config: Mapping[str, str]) -> dict[str, str]:
-        replicas = self.defaults.replication_factor
-        if replicas == -1:
-            replicas = len(_brokers(self._metadata("counting brokers")))
-        return {**config, **in_sync_settings(replicas), **config}  # keeps the order of `config`
+    def _expected_replicas(self) -> int:
+        """Return the replicas that a new topic will probably get; 0 if nothing shows it."""
+        if self.defaults.replication_factor != -1:
+            return self.defaults.replication_factor
+        cluster = self._metadata("listing brokers")
+        with suppress(AclError, SetupError):
+            ids = [str(broker) for broker in cluster.brokers]
+            one = random.sample(ids, min(1, len(ids)))  # a retry must not wait for the same one
+            for found in self._settings(ResourceType.BROKER, one, "broker settings").values():
+                if default := found.get("default.replication.factor"):
+                    return int(default)
+        # Kafka's own topics have replication factors of their own.
+        topics = (topic for name, topic in cluster.topics.items() if not name.startswith("__"))
+        return min((len(p.replicas) for t in topics for p in t.partitions.values()), default=0)
+
+    def _correct_in_sync(self, topic: TopicDescription, expected: int) -> None:
+        """Fit ``min.insync.replicas`` to a new topic that did not get the expected replicas.
+
+        The default that counts is the controller's, which clients cannot read.
+        """
+        wanted = in_sync_settings(_replicas(topic))
+        if wanted == in_sync_settings(expected):
+            return
+        operation = AlterConfigOpType.SET if wanted else AlterConfigOpType.DELETE
+        entry = ConfigEntry(IN_SYNC, wanted.get(IN_SYNC, ""), incremental_operation=operation)
+        resource = ConfigResource(ResourceType.TOPIC, topic.name, incremental_configs=[entry])
+        requests = self._admin.incremental_alter_configs([resource], request_timeout=CALL_TIMEOUT_S)
+        try:
+            self._result(requests[resource])
+        except KafkaException as e:  # the relay's ACLs do not include AlterConfigs
+            _log.warning(
+                "topic_replicas_unexpected",
+                topic=topic.name,
+                replicas=_replicas(topic),
+                error=e.args[0].str(),
+                hint=f"set {IN_SYNC}={wanted.get(IN_SYNC, 1)} on the topic, and "
+                "topics.replication_factor for new ones",
+            )
 
 
-def _brokers(cluster: ClusterMetadata) -> set[int]:
-    """Return all broker ids. An offline broker is not listed, but its replicas are."""
-    partitions = (one for topic in cluster.topics.values() for one in topic.partitions.values())
-    return {*cluster.brokers, *(broker for one in partitions for broker in one.replicas)}
+def _with_in_sync(config: Mapping[str, str], replicas: int) -> dict[str, str]:
+    return {**config, **in_sync_settings(replicas), **config}  # keeps the order of `config`
+
+
+def _replicas(topic: TopicDescription) -> int:
+    return min((len(one.replicas) for one in topic.partitions), default=0)
 
 
 def _partitions(topics: Iterable[TopicDescription]) -> list[PartitionId]:
@@ -381,4 +434,7 @@ def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicF
         append_time=settings.get("message.timestamp.type") == "LogAppendTime",
         cleanup_policy=settings.get("cleanup.policy", "unknown"),
         retention_bytes=number("retention.bytes", -1),
+        replicas=_replicas(description),
+        min_in_sync=number(IN_SYNC, 0) or None,
+        unclean_elections=settings.get(UNCLEAN_ELECTIONS, "").lower() == "true",
     )

@@ -1,16 +1,19 @@
 """The read-only checks of `bridge check --connect`."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
+from functools import cache
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.envelope.records import TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_installer
 from bridge.journals.shared.witness import REANCHOR
 from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
+from bridge.kafka.admin.topic_risks import topic_risks
 from bridge.kafka.admin.topics import (
     KafkaTopics,
     cursor_topic_name,
@@ -93,6 +96,7 @@ class _JournalTopics:
         self._topics = topics
         self._names = topic_names(config, name)
         self._now_ms = now_ms
+        self._count_brokers = cache(topics.broker_count)
 
     def check(self) -> Iterator[CheckResult]:
         with closing(open_journal_health(self._config, self._name, self._topics)) as health:
@@ -132,15 +136,27 @@ class _JournalTopics:
         shards, defaults = self._config.relay.shards, self._topics.defaults
         for topic, kind in compacted.items():
             if topic in found:
-                yield from check_compacted_topic(self._about, kind, *found[topic], shards)
+                results = check_compacted_topic(self._about, kind, *found[topic], shards)
+                yield from self._with_risks(found[topic][0], results)
             else:
                 yield from self._check_creation(topic, shards, defaults.compacted_settings)
         copies = self._config.journals[name].capabilities.numbers_events
         if dead_letters in found:
-            yield from check_dead_letter_topic(self._about, *found[dead_letters], copies=copies)
+            facts, _ = found[dead_letters]
+            usable = [CheckResult("ok", self._about, f"dead-letter topic {dead_letters}")]
+            own = usable if copies else check_dead_letter_topic(self._about, facts)
+            yield from self._with_risks(facts, own, only_copies=copies)
         else:
             settings = defaults.dead_letter_settings(copies=copies)
             yield from self._check_creation(dead_letters, defaults.partitions, settings)
+
+    def _with_risks(
+        self, topic: TopicFacts, results: Iterable[CheckResult], *, only_copies: bool = False
+    ) -> Iterator[CheckResult]:
+        """Add the settings that can lose records to a topic's results; with any, it is not ok."""
+        risks = list(topic_risks(topic, self._count_brokers, only_copies=only_copies))
+        yield from (result for result in results if not risks or result.level != "ok")
+        yield from (CheckResult("warning", self._about, r.what, r.hint) for r in risks)
 
     def _check_creation(
         self, topic: str, partitions: int, settings: Mapping[str, str]
@@ -149,7 +165,7 @@ class _JournalTopics:
             yield result_of_error(self._about, missing_topic(topic))
         elif refused := self._topics.refused_tuning(topic, partitions, settings):
             what = f"the cluster refuses {', '.join(refused)} for topic {topic}"
-            hint = "the relay will use the cluster's defaults for these; no event is lost"
+            hint = "the relay will use the cluster's defaults, and warn if they can lose records"
             yield CheckResult("warning", self._about, what, hint)
 
     def _check_cursors(
@@ -202,9 +218,10 @@ class _JournalTopics:
                 yield CheckResult(
                     "error", self._about, problem, "recreate it with another partition count"
                 )
-            yield from check_tag_topic(
+            results = check_tag_topic(
                 self._about, topic, settings, waiting, self._now_ms, event_times=event_times
             )
+            yield from self._with_risks(topic, results)
 
     def _check_new_topics(self, names: list[str]) -> Iterator[CheckResult]:
         defaults = self._topics.defaults

@@ -43,26 +43,19 @@ def check_compacted_topic(
         yield CheckResult("ok", about, f"{kind} topic {facts.name}")
 
 
-def check_dead_letter_topic(
-    about: str, facts: TopicFacts, settings: Mapping[str, str], *, copies: bool = False
-) -> Iterator[CheckResult]:
-    """Check the dead-letter topic. It only warns, because no event is lost.
-
-    Args:
-        copies: it would hold the only copies of events, so the relay does not park in it.
-    """
-    stops = "the relay stops instead of parking an event"
-    topic, policy = f"dead-letter topic {facts.name}", settings.get("cleanup.policy", "unknown")
-    if policy != "delete":
-        effect = stops if copies else "it keeps one dead letter per entity"
-        what = f"{topic} has cleanup.policy={policy}: {effect}"
-        yield CheckResult("warning", about, what, "set cleanup.policy=delete")
-    elif facts.retention_ms >= 0:
-        effect = stops if copies else "`bridge dlq show` may find nothing"
-        what = f"{topic} has retention.ms={facts.retention_ms}: {effect}"
-        yield CheckResult("warning", about, what, "set retention.ms=-1")
-    else:
-        yield CheckResult("ok", about, topic)
+def check_dead_letter_topic(about: str, facts: TopicFacts) -> Iterator[CheckResult]:
+    """Check a dead-letter topic whose events the journal has too, so that none can be lost."""
+    topic, findings = f"dead-letter topic {facts.name}", []
+    if facts.cleanup_policy != "delete":
+        effect = "it keeps one dead letter per entity"
+        what = f"{topic} has cleanup.policy={facts.cleanup_policy}: {effect}"
+        findings.append(CheckResult("warning", about, what, "set cleanup.policy=delete"))
+    limits = {"retention.ms": facts.retention_ms, "retention.bytes": facts.retention_bytes}
+    for name, limit in limits.items():
+        if limit >= 0:
+            what = f"{topic} has {name}={limit}: `bridge dlq show` may find nothing"
+            findings.append(CheckResult("warning", about, what, f"set {name}=-1"))
+    yield from findings or [CheckResult("ok", about, topic)]
 
 
 def check_known_topics(

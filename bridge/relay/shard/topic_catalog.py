@@ -1,6 +1,6 @@
 """The relay's cache of tag topics: creates them on first use, and detects later changes."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Protocol
 
@@ -39,6 +39,7 @@ class TopicCatalog:
         shards: must divide every topic's partition count, or two shards would share a partition.
         max_topics: the most tag topics; events for further topics cannot be sent.
         compacted: the internal topics whose cleanup policy is checked.
+        seen: called with a topic's facts at its first use, and at each check.
     """
 
     def __init__(
@@ -49,7 +50,9 @@ class TopicCatalog:
         max_topics: int,
         shards: int = 1,
         compacted: Sequence[str] = (),
+        seen: Callable[[TopicFacts], None] = lambda _: None,
     ) -> None:
+        self._seen = seen
         self._compacted = compacted
         self._admin = admin
         self._names = names
@@ -96,6 +99,7 @@ class TopicCatalog:
                 refused[name] = f"topic {name} cannot be created: {e.what}"
             else:
                 require_not_compacted(facts)
+                self._seen(facts)
                 known = self._partitions.get(facts.topic_id, facts.partitions)
                 facts = replace(facts, partitions=known)
                 if problem := uneven_partitions(facts, self._shards):
@@ -145,6 +149,7 @@ class TopicCatalog:
         for topic in stored:
             require_same_topic(topic, found.get(topic.name))
         for name, facts in found.items():
+            self._seen(facts)
             if name in self._compacted:
                 require_compacted(facts)
             elif not name.startswith(self._internal_prefix) and self._names.routes_to(name):

@@ -18,3 +18,8 @@ WANTED = {"cleanup.policy": "compact", "segment.ms": "600000", IN_SYNC: "2", UNC
 )
 def test_optional_settings(brokers, optional):
     assert optional_settings(WANTED, brokers) == {"segment.ms", *optional}
+
+
+def test_a_tag_topic_is_created_where_unclean_elections_cannot_be_forbidden():
+    wanted = WANTED | {"cleanup.policy": "delete"}
+    assert optional_settings(wanted, [{UNCLEAN: "true"}]) == {"segment.ms", UNCLEAN}
