@@ -53,7 +53,7 @@ def _name(value: object) -> str | None:
         Scenario(BRIDGE, rows=3_000, kills=3, partitions=1),
         Scenario(BRIDGE_GAPS, rows=3_000, kills=3, partitions=6),
         pytest.param(
-            Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6), marks=pytest.mark.slow
+            Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6), marks=pytest.mark.extended
         ),
         Scenario(ACTOR_TS_WAL, rows=3_000, kills=3, partitions=1),
         pytest.param(

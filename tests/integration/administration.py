@@ -3,7 +3,13 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from confluent_kafka import OFFSET_END, ElectionType, TopicCollection, TopicPartition
+from confluent_kafka import (
+    OFFSET_END,
+    ElectionType,
+    KafkaException,
+    TopicCollection,
+    TopicPartition,
+)
 from confluent_kafka.admin import (
     AclBinding,
     AclBindingFilter,
@@ -25,6 +31,7 @@ from tests.waiting import wait_until
 __all__ = ["Acl", "Administrator"]
 
 _TIMEOUT_S = 20.0
+_PROMPT_S = 2.0
 
 
 @dataclass(frozen=True)
@@ -78,6 +85,25 @@ class Administrator:
     def leader(self, topic: str) -> int:
         """The node that leads partition 0 of a topic."""
         return int(self._admin.list_topics(topic, _TIMEOUT_S).topics[topic].partitions[0].leader)
+
+    def leaders(self) -> dict[tuple[str, int], int]:
+        """Return the leader of each partition; nothing if the broker does not respond at once."""
+        try:
+            topics = self._admin.list_topics(timeout=_PROMPT_S).topics
+        except KafkaException:
+            return {}
+        return {(name, n): p.leader for name, t in topics.items() for n, p in t.partitions.items()}
+
+    def wait_until_in_sync(self) -> None:
+        """Wait until every replica of every partition is in sync."""
+
+        def in_sync() -> bool:
+            topics = self._admin.list_topics(timeout=_TIMEOUT_S).topics.values()
+            return all(
+                len(p.isrs) == len(p.replicas) for t in topics for p in t.partitions.values()
+            )
+
+        wait_until(in_sync, 120, "all replicas are in sync")
 
     def elect_preferred_leaders(self) -> None:
         """Move every partition back to its preferred leader."""

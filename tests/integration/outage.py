@@ -11,8 +11,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.produce.open_transactions import KafkaTails
-from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
 from tests.contracts.missing_markers import (
     CURSORS,
@@ -57,9 +58,10 @@ class RealOutage(OutageSubject):
     def name(self, topic: str) -> str:
         return f"{self._app}--{topic}"
 
-    def ports(self, shard: int) -> tuple[KafkaPublisher, KafkaCursorStore, KafkaTails]:
+    def ports(self, shard: int) -> tuple[TransactionalPublisher, KafkaCursorStore, KafkaTails]:
         settings, cursors = self._settings, self.name(CURSORS)
-        publisher = KafkaPublisher(settings, self._id(shard), cursors, shard, cursor_key(shard))
+        default = chosen_publisher("auto", settings)
+        publisher = default(settings, self._id(shard), cursors, shard, cursor_key(shard))
         return publisher, KafkaCursorStore(settings, cursors, shard), KafkaTails(settings)
 
     def write(self, shard: int, records: Sequence[OutboundRecord]) -> Callable[[bool], None]:

@@ -12,6 +12,7 @@ from typing import Any
 import psycopg
 from psycopg import sql
 
+from bridge import config
 from tests.hostile.checker import check
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record
@@ -19,10 +20,13 @@ from tests.hostile.relays import Bridge, Relay, write_config
 from tests.hostile.targets import BRIDGE, Connection, StoredJournal
 from tests.waiting import wait_until
 
-__all__ = ["TAG", "Stage", "event_ids", "let_pass", "rows"]
+__all__ = ["DEFAULTS", "TAG", "Stage", "event_ids", "let_pass", "rows"]
 
 TAG = "orders"
 _ARRIVAL_LIMIT_S = 30.0
+
+DEFAULTS = {"relay": config.Relay().model_dump(include={"batch_max_records", "session_timeout_ms"})}
+"""As a stage's `more`, restores the two settings that `write_config` lowers."""
 
 
 class Stage:
@@ -131,6 +135,20 @@ class Stage:
             return self.reader.log_length(self.topic(), 1) >= enough
 
         wait_until(grown, 60, f"{number} more records")
+
+    def freeze_inside_a_transaction(self, relay: Relay) -> None:
+        """Freeze a busy relay at a moment when it has a Kafka transaction open."""
+
+        def caught() -> bool:
+            relay.check_alive()
+            relay.pause()
+            let_pass(0.5)  # what it sent before it froze is processed by then
+            if self.reader.has_open_transaction():
+                return True
+            relay.resume()
+            return False
+
+        wait_until(caught, 60, "a transaction")
 
     def judge(
         self,

@@ -91,34 +91,34 @@ def test_a_transaction_that_the_broker_aborted_is_retried(fragile_stage: Stage) 
 
 def _is_fenced_when_frozen(stage: Stage, relay: Relay) -> bool:
     """Return False if it had already requested the commit, or its client expires the records."""
-    wait_until(lambda: _freeze_inside_a_transaction(stage, relay), 60, "a transaction")
+    stage.freeze_inside_a_transaction(relay)
     wait_until(lambda: not stage.reader.has_open_transaction(), 60, "the end of the transaction")
     relay.resume()
     stage.wait_for_traffic(relay, 200)
     return "FENCED" in relay.printed()
 
 
-def _freeze_inside_a_transaction(stage: Stage, relay: Relay) -> bool:
-    relay.check_alive()
-    relay.pause()
-    let_pass(0.5)  # what it sent before it froze is processed by then
-    if stage.reader.has_open_transaction():
-        return True
-    relay.resume()
-    return False
+_LOST_IN_CI = {
+    ("auto", Api.PRODUCE): (),
+    ("auto", Api.END_TXN): pytest.mark.extended,
+    ("librdkafka", Api.END_TXN): (),
+}
 
 
 @pytest.mark.parametrize(
-    "api",
+    ("publisher", "api"),
     [
-        api if api in (Api.PRODUCE, Api.END_TXN) else pytest.param(api, marks=pytest.mark.slow)
+        pytest.param(
+            publisher,
+            api,
+            id=f"{publisher}-{api.name.lower()}",
+            marks=_LOST_IN_CI.get((publisher, api), pytest.mark.slow),
+        )
+        for publisher in ("auto", "librdkafka")
         for api in Api
         if api not in (Api.API_VERSIONS, Api.METADATA)  # a steady relay does not depend on them
     ],
-    ids=lambda api: api.name.lower(),
 )
-@pytest.mark.parametrize("publisher", ["bulk", "librdkafka"])
-@pytest.mark.sampled
 def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
     api: Api, publisher: str, make_stage: StageFactory, kafka: KafkaBroker
 ) -> None:

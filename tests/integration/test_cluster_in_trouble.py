@@ -17,13 +17,15 @@ from tests.integration.conftest import IMPATIENT, LONG_SESSIONS, StageFactory
 from tests.integration.load import Load
 from tests.integration.outage import RealOutage
 from tests.integration.quotas import lift_limit, limit_producers
-from tests.integration.stage import Stage, rows
+from tests.integration.stage import DEFAULTS, Stage, rows
 from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # a busy machine takes its time to start brokers
 
 _NODES = (1, 2, 3)
+_TRANSACTION_LOG = "__transaction_state"
+"""It has one partition here, whose leader coordinates every transaction."""
 
 
 @pytest.fixture(scope="module")
@@ -38,8 +40,9 @@ def three_brokers() -> Iterator[KafkaBroker]:
 
 @pytest.fixture
 def cluster(three_brokers: KafkaBroker) -> KafkaBroker:
-    """All three brokers are up, however the previous test ended."""
+    """All three brokers are up and in sync, however the previous test ended."""
     three_brokers.start()
+    Administrator(three_brokers.bootstrap_servers).wait_until_in_sync()
     return three_brokers
 
 
@@ -61,7 +64,91 @@ def _expect_all(stage: Stage, relay: Relay) -> None:
     stage.bridge.verify()
 
 
-@pytest.mark.slow  # the short form of the chaos run loses a broker too
+@pytest.fixture
+def spread(cluster: KafkaBroker, make_stage: StageFactory) -> Stage:
+    """A stage with default settings; each broker leads one partition of its topic."""
+    return make_stage(servers=cluster.bootstrap_servers, partitions=len(_NODES), more=DEFAULTS)
+
+
+def _wait_until_replaced(cluster: KafkaBroker, node: int) -> None:
+    """Wait until another broker reports that the node leads no partition."""
+    other = cluster.bootstrap_servers.split(",")[node % len(_NODES)]
+
+    def replaced() -> bool:
+        leaders = Administrator(other).leaders()  # an older client might query the node itself
+        return bool(leaders) and node not in leaders.values()
+
+    wait_until(replaced, 90, f"other leaders than broker {node}")
+
+
+@pytest.mark.extended
+def test_a_broker_killed_inside_a_transaction_loses_and_duplicates_nothing(
+    spread: Stage, cluster: KafkaBroker, administrator: Administrator
+) -> None:
+    """The broker coordinates the transaction and leads a partition. The relay does without it."""
+    with spread.relay() as relay:
+        with Load(spread.url, pause_s=0.02):
+            spread.wait_for_traffic(relay)
+            node = administrator.leader(_TRANSACTION_LOG)
+            spread.freeze_inside_a_transaction(relay)
+            cluster.kill(node)
+            relay.resume()
+            _wait_until_replaced(cluster, node)
+        spread.wait_for(spread.stored(), 90)
+        with Load(spread.url, pause_s=0.02):
+            cluster.start(node)
+            spread.wait_for_traffic(relay)
+        _expect_all(spread, relay)
+    assert '"publisher": "bulk"' in relay.printed()
+
+
+@pytest.mark.extended
+def test_a_broker_frozen_inside_a_transaction_loses_and_duplicates_nothing(
+    spread: Stage, cluster: KafkaBroker, administrator: Administrator
+) -> None:
+    """The broker wakes up deposed, with the relay's requests still in its sockets."""
+    with spread.relay() as relay:
+        with Load(spread.url, pause_s=0.02):
+            spread.wait_for_traffic(relay)
+            node = administrator.leader(_TRANSACTION_LOG)
+            spread.freeze_inside_a_transaction(relay)
+            cluster.pause(node)
+            try:
+                relay.resume()
+                _wait_until_replaced(cluster, node)
+            finally:
+                cluster.resume(node)
+            spread.wait_for_traffic(relay)
+        _expect_all(spread, relay)
+    assert '"publisher": "bulk"' in relay.printed()
+
+
+@pytest.mark.extended
+def test_an_election_away_and_back_loses_and_duplicates_nothing(
+    spread: Stage, cluster: KafkaBroker, administrator: Administrator
+) -> None:
+    """A partition's leader shuts down in order, and is elected again after its restart."""
+    with spread.relay() as relay:
+        with Load(spread.url, pause_s=0.02):
+            spread.wait_for_traffic(relay)
+            node = administrator.leader(spread.topic())
+            cluster.stop(node)
+            _wait_until_replaced(cluster, node)
+            spread.wait_for_traffic(relay)
+            cluster.start(node)
+            administrator.wait_until_in_sync()
+
+            def leads_again() -> bool:
+                administrator.elect_preferred_leaders()
+                return administrator.leader(spread.topic()) == node
+
+            wait_until(leads_again, 60, f"broker {node} leads again")
+            spread.wait_for_traffic(relay)
+        _expect_all(spread, relay)
+    assert '"publisher": "bulk"' in relay.printed()
+
+
+@pytest.mark.slow
 def test_elections_lose_and_duplicate_nothing(
     trio: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:

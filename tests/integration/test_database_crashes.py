@@ -7,7 +7,7 @@ import pytest
 
 from tests.hostile.relays import Relay
 from tests.integration.load import Load
-from tests.integration.stage import Stage
+from tests.integration.stage import DEFAULTS, Stage
 from tests.services import KafkaBroker, PostgresFactory, PostgresServer
 from tests.waiting import wait_until
 
@@ -18,12 +18,11 @@ _UNFLUSHED = {"synchronous_commit": "off", "wal_writer_delay": "10s"}
 @pytest.mark.parametrize(
     ("settings", "kills"),
     [
-        pytest.param(_UNFLUSHED, 3, id="unflushed"),
+        pytest.param(_UNFLUSHED, 3, id="unflushed", marks=pytest.mark.extended),
         pytest.param({}, 12, id="synchronous-many", marks=pytest.mark.slow),
         pytest.param(_UNFLUSHED, 12, id="unflushed-many", marks=pytest.mark.slow),
     ],
 )
-@pytest.mark.slow
 def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
     settings: Mapping[str, str],
     kills: int,
@@ -34,7 +33,7 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
     tmp_path: Path,
 ) -> None:
     server = private_postgres(settings)
-    stage = Stage(tmp_path, server.create_database(), kafka.bootstrap_servers, app)
+    stage = Stage(tmp_path, server.create_database(), kafka.bootstrap_servers, app, more=DEFAULTS)
     with stage.relay() as relay:
         with Load(stage.url, asynchronous=bool(settings)) as load:
             for _ in range(kills):

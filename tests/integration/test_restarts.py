@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
-from tests.integration.proxy import kill_after_commits
-from tests.integration.stage import Stage, rows
+from tests.integration.proxy import Api, Proxy, kill_after_commits
+from tests.integration.stage import DEFAULTS, Stage, rows
 from tests.services.ports import reserve_port
 from tests.waiting import wait_until
 
@@ -35,6 +36,32 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
             wait_until(_attached_again(relay, attached), 60, "the next relay is at work")
             stage.wait_for(batch, 10)
     stage.judge()
+
+
+@pytest.mark.extended
+def test_a_relay_killed_after_its_commit_publishes_nothing_twice(
+    make_stage: Callable[..., Stage],
+) -> None:
+    """The broker has committed the events, and the relay dies without having heard of it."""
+    stage = make_stage(more=DEFAULTS)
+    committed, later = rows("a", 20), rows("a", 5, start=21)
+    stage.append(committed)
+    reader, withheld = TopicReader(stage.servers, f"{stage.app}."), []
+
+    def withhold_commit(api: int, frame: bytes) -> list[bytes]:
+        if api == Api.END_TXN and reader.log_length(stage.topic(), 1):
+            withheld.append(frame)
+        return [] if withheld else [frame]
+
+    with Proxy(stage.servers) as proxy:
+        proxy.change_answers = withhold_commit
+        with Relay(stage.bridge.but_for("kafka.bootstrap_servers", proxy.address, "via")) as relay:
+            wait_until(lambda: withheld, 60, "the response to the commit")
+            relay.kill()
+    stage.wait_for(committed)
+    stage.append(later)
+    stage.bridge.run("relay", "--until-caught-up")
+    stage.judge([*committed, *later])
 
 
 @pytest.mark.parametrize("stops", [3, pytest.param(20, marks=pytest.mark.slow)])

@@ -233,10 +233,9 @@ def _after_a_relay(stage: Stage) -> None:
         pytest.param(
             _before_the_first_relay, 0, id="before-the-first-relay", marks=pytest.mark.slow
         ),
-        pytest.param(_after_a_relay, 1, id="after-a-relay"),
+        pytest.param(_after_a_relay, 1, id="after-a-relay", marks=pytest.mark.extended),
     ],
 )
-@pytest.mark.slow
 def test_the_witness_detects_a_restored_database_that_has_new_writes(
     prepare: Callable[[Stage], None], renewals: int, stages: Stages
 ) -> None:

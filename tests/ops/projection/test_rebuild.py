@@ -59,7 +59,7 @@ def _without_offsets(events: list[Event]) -> list[Event]:
     return sorted((replace(one, offset=0) for one in events), key=lambda one: keys([one]))
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_each_event_is_applied_once_wherever_it_is_at_the_cut(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
