@@ -12,6 +12,7 @@ from typing import Self
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message
 
+from tests.chaos.other_service import is_foreign
 from tests.hostile.events import EventId
 from tests.waiting import wait_until
 
@@ -22,7 +23,7 @@ _PAGE = 1000
 
 
 class Deliveries:
-    """A background `read_committed` consumer of one topic; a context manager.
+    """A background `read_committed` consumer of the events in one topic; a context manager.
 
     Attributes:
         errors: consumer errors that an application would see.
@@ -113,6 +114,8 @@ class Deliveries:
         for message in messages:
             error = message.error()
             if error is None:
+                if is_foreign(message.value()):
+                    continue
                 self._first_s.setdefault(EventId(*json.loads(message.value() or b"")["id"]), now_s)
                 self._times_s[message.partition() or 0].append(now_s)
             elif error.code() not in _NOT_THERE_YET:

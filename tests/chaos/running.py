@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import time
 import uuid
 from collections import defaultdict
@@ -11,16 +12,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
+from bridge.ops.verify.report import FindingKind
 from tests.chaos.cluster import Cluster
 from tests.chaos.deliveries import Deliveries
 from tests.chaos.faults import FAULTS, FaultTargets, kinds_for
 from tests.chaos.journals import ChaosTarget, Database, database_of, writers_of
+from tests.chaos.other_service import OtherService, is_foreign
 from tests.hostile import read_model
+from tests.hostile.checker import check
 from tests.hostile.events import Event
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.targets import BRIDGE
-from tests.integration.load import Appenders
-from tests.integration.stage import Stage
+from tests.integration.stage import DEFAULTS, TAG, Stage
 from tests.services import (
     KafkaBroker,
     PostgresServer,
@@ -54,12 +57,14 @@ class Report:
         ended: processes that exited by themselves and were restarted.
         rows: events in the journal at the end.
         seconds: total duration of the faults.
+        foreign: records that the other service wrote to the same topics, by kind.
     """
 
     gaps_s: dict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
     ended: dict[tuple[str, int], int] = field(default_factory=dict)
     rows: int = 0
     seconds: float = 0.0
+    foreign: dict[str, int] = field(default_factory=dict)
 
     @property
     def faults(self) -> int:
@@ -70,6 +75,8 @@ class Report:
         lines = [
             f"{self.faults} blows in {self.seconds:.0f} s, {self.rows} events: "
             "0 missing, 0 doubled, 0 inverted, 0 effects before causes; read model = journal",
+            "records of another producer in the same topics: "
+            + ", ".join(f"{number} {kind}" for kind, number in self.foreign.items()),
             "",
             f"{'longest silence in delivery after':<36}{'number':>8}{'median':>9}{'longest':>9}",
         ]
@@ -94,6 +101,8 @@ def run(
 ) -> Report:
     """Inject faults until the run is over, then check the result.
 
+    Another service writes to the same topics from before the first fault until after the last.
+
     Args:
         kinds: used equally often, in random order; if empty, all that apply to the journal.
         say: called with a line after each fault.
@@ -109,46 +118,60 @@ def run(
         servers(folder, _PARTITIONS, _SHARDS, target) as (stage, database, brokers),
         _read_model(database) as model,
     ):
+        projected = stage.topic(ALL_EVENTS)
+        other = OtherService(stage.servers, [stage.topic(TAG), projected], _PARTITIONS, [projected])
         with (
             Cluster(stage, _RELAYS, _PROJECTIONS) as cluster,
-            Deliveries(stage.servers, stage.topic(ALL_EVENTS), _PARTITIONS) as deliveries,
+            Deliveries(stage.servers, projected, _PARTITIONS) as deliveries,
         ):
             targets = FaultTargets(stage, cluster, database, brokers, rng)
-            load = writers_of(target, stage.url, seed)
-            written = _battle(
-                targets, deliveries, load, is_over, kinds or kinds_for(target), report, say
-            )
-            deliveries.wait_for([event.id for event in written], _RECOVERY_LIMIT_S)
+            with writers_of(target, stage.url, seed) as load:
+                deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S)  # the topics exist now
+                with other:
+                    other.wait_for_more(_RECOVERY_LIMIT_S)
+                    began_s = time.monotonic()
+                    for kind in _shuffled(rng, kinds or kinds_for(target)):
+                        if is_over(report):
+                            break
+                        gap_s = _inject(kind, targets, deliveries)
+                        other.wait_for_more(_RECOVERY_LIMIT_S)
+                        report.gaps_s[kind].append(gap_s)
+                        progress = f"{gap_s:>6.1f} s  {load.committed} events written"
+                        say(f"{report.faults:>4}  {kind:<20} {progress}")
+                    report.seconds = time.monotonic() - began_s
+            written = stage.stored()
+            report.rows, report.ended = len(written), dict(cluster.ended)
+            report.foreign = dict(other.written)
+            try:
+                deliveries.wait_for([event.id for event in written], _RECOVERY_LIMIT_S)
+            except AssertionError:
+                _judge(stage, written, other)  # counts and names the missing events
+                raise
             assert not deliveries.errors, deliveries.errors
-        stage.judge(written)
-        stage.bridge.verify()
+            _require_default_publisher(cluster)
+        _judge(stage, written, other)
         stage.bridge.run("project", read_model.TARGET, "--until-caught-up", timeout_s=300)
         assert read_model.applied(model) == read_model.expected(written)
     return report
 
 
-def _battle(
-    targets: FaultTargets,
-    deliveries: Deliveries,
-    load: Appenders,
-    is_over: Callable[[Report], bool],
-    kinds: Sequence[str],
-    report: Report,
-    say: Callable[[str], None],
-) -> list[Event]:
-    with load:
-        deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S)
-        began_s = time.monotonic()
-        for kind in _shuffled(targets.rng, kinds):
-            if is_over(report):
-                break
-            gap_s = _inject(kind, targets, deliveries)
-            report.gaps_s[kind].append(gap_s)
-            say(f"{report.faults:>4}  {kind:<20} {gap_s:>6.1f} s  {load.committed} events written")
-        report.seconds = time.monotonic() - began_s
-    written = targets.stage.stored()
-    report.rows, report.ended = len(written), dict(targets.cluster.ended)
-    return written
+def _require_default_publisher(cluster: Cluster) -> None:
+    logs = "".join(cluster.process(name).printed() for name in cluster.relays())
+    assert set(re.findall(r'"publisher": "(\w+)"', logs)) == {"bulk"}
+
+
+def _judge(stage: Stage, written: Sequence[Event], other: OtherService) -> None:
+    """Check every record, as an event or as the other service's; `bridge verify` must agree."""
+    records = stage.records()
+    findings = check(written, (r for r in records if not is_foreign(r.value)), stage.topic)
+    assert not any(findings.counts().values()), str(findings)
+    foreign = [record for record in records if is_foreign(record.value)]
+    other.judge(foreign)
+    verified = stage.bridge.end_of_call("verify", "--json").json
+    differences = {
+        k.key: verified[k.key] for k in FindingKind if k.is_difference and verified[k.key]
+    }
+    assert differences == {"unexpected": len(foreign)}, verified
 
 
 def _inject(kind: str, targets: FaultTargets, deliveries: Deliveries) -> float:
@@ -179,10 +202,7 @@ def servers(
             brokers.bootstrap_servers,
             f"chaos-{uuid.uuid4().hex[:8]}",
             partitions=partitions,
-            # The defaults that operators get.
-            more={
-                "relay": {"shards": shards, "session_timeout_ms": 6000, "batch_max_records": 5000}
-            },
+            more={"relay": DEFAULTS["relay"] | {"shards": shards}},
             target=target,
         )
         yield stage, database, brokers
