@@ -23,6 +23,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "gave_way": "Another relay has taken over the shard.",
     "not_released_in_time": "Revoked shards have not ended in time; their next leader fences them.",
     "group_trouble": "The relays' consumer group reports an error.",
+    "rejoining": "The coordinator denies this relay's shards; it joins again with a new client.",
+    "brokers_cut_off": "The relay replaces its Kafka clients, to avoid the brokers in `cut_off`.",
     "assignment_outdated": "The group has changed again before its assignment was applied.",
     "paused": "The journal is paused; this relay has stopped its shards and stays up.",
     "resumed": "The pause has ended; this relay joins its group again.",

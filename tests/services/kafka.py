@@ -27,7 +27,18 @@ from tests.services.processes import (
 from tests.services.runners import Runner
 from tests.waiting import wait_until
 
-__all__ = ["KafkaBroker", "KafkaFactory", "NodePorts", "kafka_properties", "local_kafka"]
+__all__ = [
+    "CONTROLLER_HOST",
+    "KafkaBroker",
+    "KafkaFactory",
+    "NodePorts",
+    "kafka_properties",
+    "kafka_with_one_controller",
+    "local_kafka",
+]
+
+CONTROLLER_HOST = "127.0.0.2"
+"""Where the controller of `kafka_with_one_controller` listens."""
 
 _READY_LIMIT_S = 90.0
 _HEAP = ("-Xms128m", "-Xmx512m", "-XX:+UseSerialGC")
@@ -228,13 +239,42 @@ def local_kafka(
     java_options: Sequence[str] = _HEAP,
 ) -> KafkaBroker:
     """A started cluster with data folders of its own, from Kafka's jars and the local Java."""
-    jars = kafka_jars()
     ports = ports or [NodePorts() for _ in range(nodes)]
+    properties = (kafka_properties(node, ports, settings) for node in range(1, nodes + 1))
+    return _cluster(ports, [(one, java_options) for one in properties])
+
+
+def kafka_with_one_controller(port: int, folder: Path, settings: Mapping[str, str]) -> KafkaBroker:
+    """A started cluster of three brokers, of which only node 1 is a controller.
+
+    It listens on `port` of `CONTROLLER_HOST`. Node 3 looks for it on that port of 127.0.0.1, where
+    the caller forwards the connections, and can cut them.
+    """
+    ports, nodes = [NodePorts() for _ in range(3)], []
+    for node, own in enumerate(ports, start=1):
+        # A broker learns the controller's advertised name, so only its resolver can redirect it.
+        hosts, address = folder / f"hosts-{node}", "127.0.0.1" if node == 3 else CONTROLLER_HOST
+        hosts.write_text(f"{address} controller\n127.0.0.1 localhost {socket.gethostname()}\n")
+        listeners = f"PLAINTEXT://127.0.0.1:{own.client}"
+        listeners += f",CONTROLLER://controller:{port}" if node == 1 else ""
+        roles = {
+            "process.roles": "broker,controller" if node == 1 else "broker",
+            "controller.quorum.voters": f"1@controller:{port}",
+            "listeners": listeners,
+            "advertised.listeners": listeners,
+        }
+        options = (*_HEAP, "-XX:TieredStopAtLevel=1", f"-Djdk.net.hosts.file={hosts}")
+        nodes.append((kafka_properties(node, ports, {**roles, **settings}), options))
+    return _cluster(ports, nodes)
+
+
+def _cluster(
+    ports: Sequence[NodePorts], nodes: Sequence[tuple[Mapping[str, str], Sequence[str]]]
+) -> KafkaBroker:
+    """Start nodes, each with its properties and Java options."""
+    jars = kafka_jars()
     cluster_id = urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
-    runners = [
-        _node(jars, cluster_id, kafka_properties(node, ports, settings), java_options)
-        for node in range(1, nodes + 1)
-    ]
+    runners = [_node(jars, cluster_id, *node) for node in nodes]
     bootstrap_servers = ",".join(f"127.0.0.1:{p.client}" for p in ports)
     broker = KafkaBroker(bootstrap_servers, runners, ports)
     with ExitStack() as unless_ready:

@@ -43,6 +43,10 @@ _SETTLE_S = 10.0
 _SETTLE_PAUSE = Backoff(first_ms=10, max_ms=200)
 _JOIN_LIMIT_S = 30.0
 _LEAVE_LIMIT_S = 5.0
+_DISOWNED_S = 3.0
+"""How long the client may keep a shard that the coordinator denies. A heartbeat reveals the loss
+much sooner, unless it goes to a former coordinator."""
+
 _QUIET_S = 30.0
 
 Revoked = Callable[[Collection[int]], None]
@@ -82,9 +86,8 @@ class GroupInspector:
         Raises:
             UnavailableError: the brokers cannot be queried.
         """
-        admin = self._admin = self._admin or create_client(
-            AdminClient, self._settings.administrator()
-        )
+        if (admin := self._admin) is None:  # a client is falsy while its queue is empty
+            admin = self._admin = create_client(AdminClient, self._settings.administrator())
         try:
             admin.poll(0)
             request = admin.describe_consumer_groups(
@@ -114,7 +117,10 @@ class GroupInspector:
         deadline = Deadline(_SETTLE_S)
         for _ in attempts(deadline, lambda tries: _SETTLE_PAUSE.delay_ms(tries) / 1000):
             if (members := self.members()) is not None:
-                return any(one.owner == owner and shard in one.shards for one in members)
+                held = any(one.owner == owner and shard in one.shards for one in members)
+                if not held:  # a former coordinator may have responded
+                    self._admin = None
+                return held
         raise outage(
             f"group {self.name} has been rebalancing for {deadline.elapsed_s:.0f} s",
             "check whether its members keep restarting",
@@ -143,6 +149,7 @@ class GroupMembership:
         self._joined = False
         self._join_until = 0.0
         self._rejoining: BrokerWait | None = None
+        self._disowned: Deadline | None = None
         self._error: BridgeError | None = None
         self._log_limiter = LogRateLimiter(_QUIET_S)
         self.assigned: frozenset[int] = frozenset()
@@ -171,6 +178,8 @@ class GroupMembership:
             AclError: it may not join the group.
             SetupError: it has lost its session, and the brokers refuse a new connection.
         """
+        if (disowned := self._disowned) is not None and disowned.expired:
+            self._rejoin()
         message = self._live().poll(wait_ms / 1000)
         if message is not None and message.error() is not None:
             self._error = to_bridge_error(
@@ -193,7 +202,10 @@ class GroupMembership:
         Raises:
             UnavailableError: the assignment is unknown at the moment.
         """
-        return self._group.holds(self._owner, shard)
+        held = self._group.holds(self._owner, shard)
+        if shard in self.assigned:
+            self._disowned = None if held else self._disowned or Deadline(_DISOWNED_S)
+        return held
 
     def has_others(self) -> bool:
         """Return whether other relays are in the group; False if that is unknown."""
@@ -212,6 +224,18 @@ class GroupMembership:
             if futures.wait([closing], _LEAVE_LIMIT_S).done:
                 closing.result()
 
+    def _rejoin(self) -> None:
+        """Give up all shards, and join again with a new client."""
+        former, gone = self._live(), self.assigned
+        _log.warning("rejoining", shards=sorted(gone))
+        self.assigned, self._disowned = frozenset(), None
+        self._revoked(gone)
+        self.join(self._revoked)
+        in_background(partial(_leave, former, idle=False))
+
+    def _is_replaced(self, consumer: Consumer) -> bool:
+        return self._consumer is not None and consumer is not self._consumer
+
     # Nothing may be raised in these callbacks: the client would run its other callbacks first, and
     # their errors would hide it.
 
@@ -221,19 +245,22 @@ class GroupMembership:
         except KafkaException as e:  # the assignment is outdated, and a new one will follow
             _log.warning("assignment_outdated", error=str(e))
             return
-        self._joined, self._error, self._rejoining = True, None, None
+        if self._is_replaced(consumer):
+            return
+        self._joined, self._error, self._rejoining, self._disowned = True, None, None, None
         self.assigned |= _numbers(added)
         with suppress(KafkaException):
             consumer.pause(added)  # only the membership counts; cursors are read elsewhere
 
     def _on_lost(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
-        self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)
+        if not self._is_replaced(consumer):
+            self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)
         self._on_revoke(consumer, gone)
 
     def _on_revoke(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
         """Stop shards that are being reassigned, or already were."""
-        self.assigned -= _numbers(gone)
-        if gone:
+        if gone and not self._is_replaced(consumer):
+            self.assigned, self._disowned = self.assigned - _numbers(gone), None
             self._revoked(_numbers(gone))
         with suppress(KafkaException):  # after a session time-out there may be nothing to unassign
             consumer.incremental_unassign(gone)

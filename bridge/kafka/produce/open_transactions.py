@@ -16,7 +16,8 @@ from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit,
 
 __all__ = ["KafkaTails", "LogEnd", "WrittenRecord"]
 
-_SILENCE_LIMIT_S = 30.0
+_SILENCE_LIMIT_S = 10.0
+"""A former leader stays silent for ever, and the retry needs time too."""
 
 
 class LogEnd(NamedTuple):

@@ -14,8 +14,9 @@ from typing import Final
 from bridge.config import Config
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ErrorCode, FencedError, PausedError
-from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.client.lifecycle import in_background
+from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import pause_store, relay_group
 from bridge.kafka.state.pauses import KafkaPauses
 from bridge.logs import get_logger
@@ -89,6 +90,11 @@ class PauseWatch:
         finally:
             stop.set()
             thread.join(_END_S)
+
+    def reconnect(self) -> None:
+        """Make the next read use new clients; waits for a read in progress."""
+        with self._lock:
+            self._store = None
 
     def refresh(self) -> Pause | None:
         """Read the pauses now, and return `pause`; thread-safe. Raises `BridgeError`."""
@@ -169,6 +175,7 @@ class RelayGate(PauseGate):
     Attributes:
         refusal: the error with which the gate has ended the last instance, if it did.
         verified: its configuration and its database have matched the cursors at some time.
+        stands_by: the last query of the coordinator has listed this relay as a standby.
     """
 
     def __init__(
@@ -182,7 +189,8 @@ class RelayGate(PauseGate):
         self._checking: futures.Future[None] | None = None
         self._check_at_s = 0.0
         self._owner = ""
-        self.verified = False
+        self._clients: tuple[Config, GroupInspector, Brokers] | None = None
+        self.verified = self.stands_by = False
         # The database did not match while other relays may have been working with another one. The
         # url may be wrong, so this relay gets no shard, and never re-anchors, until it matches.
         self._suspect = False
@@ -202,7 +210,7 @@ class RelayGate(PauseGate):
 
     def reset(self, owner: str) -> None:
         """Prepare for a new instance, with this name in the group."""
-        self._owner = owner
+        self._owner, self.stands_by = owner, False
         self.refusal, self._checking, self._check_at_s = None, None, 0.0
 
     def admit(self) -> None:
@@ -220,7 +228,7 @@ class RelayGate(PauseGate):
         if not report.shards:
             self._watch_standby()
             return
-        self._checking = None
+        self._checking, self.stands_by = None, False
         if any(shard.claimed for shard in report.shards.values()):
             self.verified = True
 
@@ -283,13 +291,19 @@ class RelayGate(PauseGate):
 
     def _check_standby(self) -> None:
         """Check only if the coordinator lists this relay as a standby, and not as still joining."""
-        config = self._config()
-        for member in relay_group(config, self._journal).members() or ():
+        config, self.stands_by = self._config(), False
+        if (clients := self._clients) is None or clients[0] is not config:
+            clients = self._clients = config, relay_group(config, self._journal), brokers_of(config)
+        _, group, brokers = clients
+        for member in group.members() or ():
             if member.owner == self._owner and all(s >= config.relay.shards for s in member.shards):
-                self._check(database=True)
+                self.stands_by = True
+                self._check(database=True, brokers=brokers)
 
-    def _check(self, *, database: bool, installation: bool = False) -> None:
-        check = TakeoverCheck(self._config(), self._journal)
+    def _check(
+        self, *, database: bool, installation: bool = False, brokers: Brokers | None = None
+    ) -> None:
+        check = TakeoverCheck(self._config(), self._journal, brokers)
         check.require_configuration()
         if installation:
             check.require_installation()

@@ -2,10 +2,11 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from typing import Protocol
 
 from bridge.core.model.backoff import Backoff
-from bridge.errors import BridgeError, FencedError, PausedError, UnavailableError
+from bridge.errors import BridgeError, FencedError, PausedError, UnavailableError, needs_operator
 from bridge.kafka.acl.errors import AclError
 from bridge.logs import get_logger
 from bridge.relay.process.shard_task import ShardTask
@@ -15,12 +16,14 @@ from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime
 
 __all__ = [
+    "KAFKA_OUTAGES",
     "Gate",
     "InstanceSettings",
     "Membership",
     "RelayInstance",
     "ShardFactory",
     "StandaloneMembership",
+    "Trouble",
 ]
 
 _log = get_logger("bridge.relay")
@@ -31,7 +34,22 @@ _PURGING_SHARD = 0
 _RELEASE_PAUSE_MS = 5.0
 _OTHERS_PERIOD_MS = 5_000.0
 _RETRY = Backoff(1_000, 60_000)
+_OUTAGE_RETRY = Backoff(1_000, 5_000)
+"""For errors that end without an operator: a long pause would outlast them."""
+
 _START_RETRY = Backoff(500, 2_000)
+
+_SLOW_MS = 2_000.0
+KAFKA_OUTAGES = ("kafka-unavailable", "kafka-open-transaction", "fenced")
+"""The codes of the errors that a broker without its controller can cause."""
+
+
+class Trouble(Enum):
+    """Whether the brokers may be keeping an instance from publishing."""
+
+    NONE = auto()
+    SLOW = auto()  # it is starting, or waits for something
+    FAILED = auto()
 
 
 class Membership(Protocol):
@@ -209,6 +227,17 @@ class RelayInstance:
         """The names of the tag topics used; complete once the instance has stopped."""
         return sorted(self._topics)
 
+    @property
+    def trouble(self) -> Trouble:
+        """The state of the shards, or of the start; any thread may read it."""
+        report = self.report
+        errors = (report.error, *(shard.error for shard in report.shards.values()))
+        if any(error is not None and error.code in KAFKA_OUTAGES for error in errors):
+            return Trouble.FAILED
+        starts = any(not shard.claimed and not shard.error for shard in report.shards.values())
+        waits = any(run.idle_ms > _SLOW_MS for run in list(self._runs.values()))
+        return Trouble.SLOW if starts or waits else Trouble.NONE
+
     def run(self) -> None:
         """Relay until stopped or caught up.
 
@@ -336,7 +365,7 @@ class RelayInstance:
             return
         before = self._failures.get(shard)
         times = 1 if before is None or run.published else before.times + 1
-        retry_in_ms = _RETRY.delay_ms(times)
+        retry_in_ms = (_RETRY if needs_operator(error) else _OUTAGE_RETRY).delay_ms(times)
         if isinstance(error, FencedError) and shard not in self._membership.assigned:
             _log.warning("gave_way", shard=shard, reason=error.what)
             return

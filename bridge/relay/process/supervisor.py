@@ -1,4 +1,4 @@
-"""Runs a relay instance, and a new one after a pause, a re-anchoring or a held error."""
+"""Runs a relay instance, and new ones after pauses, re-anchoring, errors and cut-off brokers."""
 
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -6,11 +6,18 @@ from typing import Protocol
 
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
+from bridge.drivers.failures import mark_reached
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ConfigError, OperatorError, PausedError, needs_operator
+from bridge.kafka.admin.cut_off_brokers import BrokerSurvey, ClusterView
+from bridge.kafka.admin.topics import cursor_topic_name
+from bridge.kafka.client.deadline import restore_waits, shorten_waits
+from bridge.kafka.factory import kafka_settings
 from bridge.logs import get_logger
 from bridge.relay.factory import process_name, slot_holder
+from bridge.relay.process.cut_off_watch import CutOffWatch
 from bridge.relay.process.gate import RelayGate
+from bridge.relay.process.instance import KAFKA_OUTAGES, Trouble
 from bridge.relay.shard.observer import InstanceReport
 from bridge.relay.shard.runtime import Inbox, Runtime
 
@@ -32,6 +39,10 @@ class Instance(Protocol):
     report: InstanceReport
     heartbeat_ms: float
 
+    @property
+    def trouble(self) -> Trouble:
+        """Whether the brokers may be keeping it from publishing."""
+
     def run(self) -> None:
         """Relay until stopped; raises BridgeError."""
 
@@ -49,6 +60,7 @@ class RelaySupervisor:
             corrected or rotated secret takes effect at the next try.
 
     Attributes:
+        config: while a broker is cut off, its bootstrap servers are the other brokers.
         owner: the current instance's name in cursors and in the group.
         held: the error that ended the previous instance; None before the first.
         pause: the pause that this relay waits for, with all its shards stopped.
@@ -69,7 +81,10 @@ class RelaySupervisor:
         self.pause: Pause | None = None
         self.stopping = False
         self._gate: RelayGate | None = None
-        self._has_run = False
+        self._has_run = self._has_restarted = False
+        self._configured = config
+        self._survey: BrokerSurvey | None = None
+        self._view: ClusterView | None = None  # the cause of the last restart
 
     @property
     def report(self) -> InstanceReport | None:
@@ -135,9 +150,11 @@ class RelaySupervisor:
     def _run_instance(
         self, create: Callable[[Config, str], Instance], reanchor: Reanchor | None
     ) -> None:
+        restarted = False
         while not self.stopping:
-            if self._has_run:
+            if self._has_run and not restarted:  # a file that is being edited must not end a relay
                 self._reload_kafka()
+            if self._has_run:
                 self.owner = process_name()  # a thread of the last instance may not have ended yet
             self._has_run = True
             if (gate := self._gate) is not None:
@@ -146,13 +163,50 @@ class RelaySupervisor:
                     pass
             self._instance = instance = create(self.config, self.owner)
             try:
-                return None if self.stopping else instance.run()
+                restarted = not self.stopping and self._is_restarted(instance)
             except OperatorError as error:
                 if reanchor is None or gate is None or not _may_reanchor(gate, error):
                     raise
-                failure = error.detached()
+                failure, restarted = error.detached(), False
+            else:
+                if restarted:
+                    continue
+                return
             self._reanchor(gate, reanchor, failure)
-        return None
+
+    def _is_restarted(self, instance: Instance) -> bool:
+        """Run the instance; return whether it was ended because of a broker that is cut off."""
+        if (gate := self._gate) is None:
+            instance.run()
+            return False
+        if self._survey is None:
+            topic = cursor_topic_name(self.config.app, self.journal)
+            self._survey = BrokerSurvey(kafka_settings(self._configured), topic)
+
+        def trouble() -> Trouble:
+            is_outside = not instance.report.shards and not gate.stands_by
+            found = instance.trouble
+            return Trouble.SLOW if is_outside and found is Trouble.NONE else found
+
+        def restart(view: ClusterView) -> None:
+            _log.warning("brokers_cut_off", cut_off=sorted(view.cut_off), sound=sorted(view.sound))
+            self._view, self._has_restarted = view, True
+            shorten_waits()  # that broker lets them run out
+            instance.stop()
+
+        before = self._view
+        avoided = before.cut_off if before else frozenset[str]()
+        try:
+            with CutOffWatch(self._survey, avoided, trouble, restart).running():
+                instance.run()
+        finally:
+            if self._view is not before:
+                self._use_kafka_of(self._configured)
+                gate.pauses.reconnect()
+                restore_waits()
+                if self.stopping:
+                    shorten_waits()
+        return self._view is not before
 
     def _reanchor(self, gate: RelayGate, reanchor: Reanchor, error: BridgeError) -> None:
         # Until it has succeeded, nothing shows that a relay which never worked has the right url.
@@ -177,7 +231,9 @@ class RelaySupervisor:
 
     def _must_exit(self, error: BridgeError) -> bool:
         settings, gate = self.config.relay, self._gate
-        if settings.on_fatal == "hold":
+        # A running relay waits for the end of any outage, and its own restart must not change that.
+        is_own_start = self._has_restarted and error.code in KAFKA_OUTAGES
+        if settings.on_fatal == "hold" or is_own_start:
             return False
         if gate is None or gate.refusal is None:
             return True
@@ -227,7 +283,19 @@ class RelaySupervisor:
         return None if self._gate is None else self._gate.pauses.pause
 
     def _reload_kafka(self) -> None:
-        self.config = self.config.model_copy(update={"kafka": self._reload().kafka})
+        self._use_kafka_of(self._reload())
+
+    def _use_kafka_of(self, configured: Config) -> None:
+        kafka = configured.kafka
+        if kafka != self._configured.kafka:
+            self._survey = self._view = None
+        self._configured = self.config.model_copy(update={"kafka": kafka})
+        if self._view is not None and self._view.cut_off:
+            kafka = kafka.model_copy(
+                update={"bootstrap_servers": ",".join(sorted(self._view.sound))}
+            )
+            mark_reached(kafka.bootstrap_servers)  # a name that no longer resolves is an outage
+        self.config = self.config.model_copy(update={"kafka": kafka})
 
 
 def _may_reanchor(gate: RelayGate, error: BridgeError) -> bool:

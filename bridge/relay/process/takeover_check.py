@@ -22,7 +22,7 @@ from bridge.journals.registry import open_health, open_installer
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import REANCHOR
 from bridge.kafka.admin.topics import cursor_topic_name
-from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import cursor_store, routing_of
 from bridge.kafka.state.cursors import StableCursorStore
 
@@ -45,10 +45,10 @@ _ORDERINGS: Final[Mapping[type, tuple[str, ...]]] = {
 class TakeoverCheck:
     """Compares a configuration and its database with the cursors. Methods raise `BridgeError`."""
 
-    def __init__(self, config: Config, journal: str) -> None:
+    def __init__(self, config: Config, journal: str, brokers: Brokers | None = None) -> None:
         self._config = config
         self._journal = journal
-        brokers, topic = brokers_of(config), cursor_topic_name(config.app, journal)
+        brokers, topic = brokers or brokers_of(config), cursor_topic_name(config.app, journal)
         facts = brokers.topics.facts([topic]).get(topic)
         shards = range(facts.partitions if facts else 0)
         found = (StableCursorStore(brokers.settings, topic, shard).latest() for shard in shards)

@@ -27,7 +27,7 @@ class _LateClient:
 
     def __init__(self, _properties: object) -> None:
         self.callbacks: dict[str, Callable[[Any, list[TopicPartition]], None]] = {}
-        self.refuses = False
+        self.refuses = self.closed = False
         self.next: list[str] = []
 
     def subscribe(self, _topics: list[str], **callbacks: Any) -> None:
@@ -37,6 +37,9 @@ class _LateClient:
         for name in self.next:
             self.callbacks[name](self, [TopicPartition(_CURSORS, 0)])
         self.next = []
+
+    def close(self) -> None:
+        self.closed = True
 
     def incremental_assign(self, _partitions: object) -> None:
         if self.refuses:
@@ -106,3 +109,66 @@ def test_a_client_that_found_no_coordinator_is_dropped(
         monkeypatch.undo()
         proxy.lose_answers(Api.FIND_COORDINATOR, 0)
         wait_until(lambda: group.members() == [], 60, "another client is answered")
+
+
+class _Coordinator:
+    """An admin client whose group is empty. Like the real one, it is falsy."""
+
+    def __len__(self) -> int:
+        return 0
+
+    def poll(self, _wait_s: float) -> None: ...
+
+    def describe_consumer_groups(self, *_: object, **__: object) -> dict[str, Future[object]]:
+        found: Future[object] = Future()
+        found.set_result(SimpleNamespace(state=ConsumerGroupState.EMPTY, members=[]))
+        return {"group": found}
+
+
+@pytest.fixture
+def clients(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
+    """The clients that were created, in order."""
+    created: list[Any] = []
+
+    def make(kind: object, properties: object) -> object:
+        created.append(_Coordinator() if kind is AdminClient else _LateClient(properties))
+        return created[-1]
+
+    monkeypatch.setattr(membership, "create_client", make)
+    return created
+
+
+def test_queries_share_a_client_until_it_denies_a_shard(clients: list[Any]) -> None:
+    group = GroupInspector(KafkaSettings("localhost:1", {}), "group")
+    assert [group.members(), group.members(), group.holds("me", 0)] == [[], [], False]
+    assert len(clients) == 1
+    group.members()
+    assert len(clients) == 2
+
+
+@pytest.mark.parametrize("notices", [False, True])
+def test_a_member_that_keeps_a_denied_shard_joins_again(
+    clients: list[Any], monkeypatch: pytest.MonkeyPatch, notices: bool
+) -> None:
+    """Its heartbeats go to a former coordinator, which accepts them."""
+    monkeypatch.setattr(membership, "_DISOWNED_S", 0)
+    member = GroupMembership(KafkaSettings("localhost:1", {}), "group", _CURSORS, "me", 6_000)
+    given_up: list[frozenset[int]] = []
+    member.join(lambda shards: given_up.append(frozenset(shards)))
+    (former,) = clients
+    former.next = ["on_assign"]
+    member.poll(0)
+    assert not member.holds(0)
+    if notices:
+        former.callbacks["on_lost"](former, [TopicPartition(_CURSORS, 0)])
+    member.poll(0)
+    assert (given_up, member.assigned) == ([{0}], frozenset())
+    consumers = [one for one in clients if isinstance(one, _LateClient)]
+    assert len(consumers) == (1 if notices else 2)
+
+    consumers[-1].next = ["on_assign"]
+    member.poll(0)
+    if not notices:
+        wait_until(lambda: former.closed, 60, "the former client leaves")
+        former.callbacks["on_revoke"](former, [TopicPartition(_CURSORS, 0)])
+    assert (given_up, member.assigned) == ([{0}], {0})

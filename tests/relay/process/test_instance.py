@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 
 from bridge.errors import FencedError, OperatorError, UnavailableError
-from bridge.relay.process.instance import InstanceSettings, RelayInstance
+from bridge.relay.process.instance import InstanceSettings, RelayInstance, Trouble
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.observer import ShardReport
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -282,6 +282,35 @@ def test_fenced_before_the_rebalance_it_stays_and_stands_by() -> None:
     wait_until(lambda: bool(scene.instance.failures))
     scene.group.take(0)
     wait_until(lambda: not scene.instance.failures)
+    scene.instance.stop()
+    assert scene.end() is None
+
+
+def test_a_shard_that_stays_fenced_is_retried_every_five_seconds() -> None:
+    scene = _Scene(1)
+    scene.start()
+
+    def fail_again() -> None:
+        scene.factory.broken[0] = error = FencedError("no longer assigned")
+        scene.group.give(0)
+        scene.runtime.now_ms += 5_000
+        wait_until(lambda: scene.instance.failures.get(0) is error, what="the next try")
+
+    for _ in range(8):
+        fail_again()
+    wait_until(lambda: scene.instance.trouble is Trouble.FAILED)
+    scene.instance.stop()
+    assert scene.end() is None
+
+
+def test_a_shard_that_starts_or_waits_is_slow(scene: _Scene) -> None:
+    scene.start()
+    scene.group.give(0)
+    wait_until(lambda: scene.instance.trouble is Trouble.SLOW)
+    scene.factory.created[0][0].report = ShardReport(claimed=True, proven=True)
+    wait_until(lambda: scene.instance.trouble is Trouble.NONE)
+    scene.runtime.now_ms += 3_000
+    assert scene.instance.trouble is Trouble.SLOW
     scene.instance.stop()
     assert scene.end() is None
 
