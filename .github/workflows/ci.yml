@@ -15,7 +15,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 75 # up to 50 for `.ci/run`, and a fresh runner downloads every server
     # `.ci/run` installs Debian's servers as root. `--init` reaps the processes that tests kill.
     container:
       image: debian:12
