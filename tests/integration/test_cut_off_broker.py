@@ -3,6 +3,7 @@
 import socket
 import time
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from functools import reduce
 from itertools import count, product
 
@@ -135,8 +136,10 @@ def _wait_for_all(cluster, journals):
 
 
 def test_publishing_resumes_while_the_broker_is_still_cut_off(splittable_kafka, tmp_path):
+    """Also for a standby whose leader dies, and for a relay that starts only then."""
     cluster, cases = splittable_kafka, product(_ROLES, ("bulk", "librdkafka"))
     journals = [_Journal(cluster, tmp_path, *case) for case in cases]
+    journals.append(handed_over := _Journal(cluster, tmp_path, "coordinator", "auto"))
     latecomer = _Journal(cluster, tmp_path, "everything", "auto")
 
     def leaders_have_moved():
@@ -148,8 +151,12 @@ def test_publishing_resumes_while_the_broker_is_still_cut_off(splittable_kafka, 
         relays = [stack.enter_context(Relay(journal.bridge)) for journal in journals]
         assert not leaders_have_moved()
         _wait_for_all(cluster, journals)
+        standby = stack.enter_context(Relay(replace(handed_over.bridge, log=tmp_path / "standby")))
+        wait_until(lambda: "has read the shard's cursor" in standby.printed(), 60, "the standby")
         cluster.link.cut()
         wait_until(leaders_have_moved, 60, "the leaders move")
+        relays.pop().kill()
+        relays.append(standby)
         relays.append(stack.enter_context(Relay(latecomer.bridge)))
         journals.append(latecomer)
         assert leaders_have_moved()

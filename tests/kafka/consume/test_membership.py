@@ -4,6 +4,7 @@ import sys
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import closing
 from types import SimpleNamespace
 from typing import Any
 
@@ -15,6 +16,7 @@ from bridge.errors import UnavailableError
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume import membership
 from bridge.kafka.consume.membership import GroupInspector, GroupMembership
+from tests.integration.administration import Administrator
 from tests.integration.proxy import Api, Proxy
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -172,3 +174,24 @@ def test_a_member_that_keeps_a_denied_shard_joins_again(
         wait_until(lambda: former.closed, 60, "the former client leaves")
         former.callbacks["on_revoke"](former, [TopicPartition(_CURSORS, 0)])
     assert (given_up, member.assigned) == ([{0}], {0})
+
+
+def test_a_member_gets_its_shard_back_after_joining_again(
+    kafka: KafkaBroker, app: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Administrator(kafka.bootstrap_servers).create_topic(app, {})
+    settings, given_up = KafkaSettings(kafka.bootstrap_servers, {}), list[object]()
+    with closing(GroupMembership(settings, app, app, "me", 30_000)) as member:
+
+        def is_assigned() -> bool:
+            member.poll(50)
+            return member.assigned == {0}
+
+        member.join(given_up.append)
+        wait_until(is_assigned, 60, "the shard")
+        with monkeypatch.context() as patch:
+            patch.setattr(membership, "_DISOWNED_S", 0)
+            patch.setattr(GroupInspector, "holds", lambda *_: False)
+            member.holds(0)
+        wait_until(is_assigned, 60, "the shard again")
+        assert (given_up, member.holds(0)) == ([{0}], True)
