@@ -11,7 +11,7 @@ from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog
 from bridge.journals.registry import open_health, open_installer
-from bridge.kafka.admin.topics import parked_topic_name
+from bridge.kafka.admin.topics import KafkaTopics, parked_topic_name
 from bridge.kafka.factory import kafka_topics, parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
 from bridge.ops.cursors.show import read_cursors
@@ -93,6 +93,18 @@ class MeasuredLag:
         return 0.0 if oldest_ms is None else max(0.0, self.at_s - oldest_ms / 1000)
 
 
+class _KeptTopics:
+    """Creates topic administration once for each configuration, which holds the credentials."""
+
+    def __init__(self) -> None:
+        self._kept: tuple[Config, KafkaTopics] | None = None
+
+    def __call__(self, config: Config) -> KafkaTopics:
+        if self._kept is None or self._kept[0] is not config:
+            self._kept = config, kafka_topics(config)
+        return self._kept[1]
+
+
 class LagMeter:
     """Counts unpublished rows in the journal; the slower the count, the rarer it runs.
 
@@ -114,6 +126,7 @@ class LagMeter:
         self._journal = journal
         self._watched = watched
         self._last_known = last_known
+        self._topics = _KeptTopics()
         self._measured: Mapping[int, MeasuredLag] = {}
         self._rest_until_s = 0.0
 
@@ -130,7 +143,7 @@ class LagMeter:
         leaderless = [shard for shard, cursor in watched.items() if cursor is None]
         cursors = {shard: cursor for shard, cursor in watched.items() if cursor is not None}
         health = (
-            open_journal_health(config, self._journal, kafka_topics(config))
+            open_journal_health(config, self._journal, self._topics(config))
             if unordered
             else open_health(config, self._journal)
         )
@@ -154,7 +167,7 @@ class LagMeter:
         if not shards:
             return {}
         try:
-            found = read_cursors(config, self._journal, kafka_topics(config))
+            found = read_cursors(config, self._journal, self._topics(config))
         except UnavailableError:  # the lag matters most while the brokers are down
             return {shard: cursor for shard in shards if (cursor := self._last_known(shard))}
         by_shard = {one.cursor.shard: one.cursor for one in found}
@@ -196,6 +209,7 @@ class LossReader:
     def __init__(self, config: Callable[[], Config], journal: str) -> None:
         self._config = config
         self._journal = journal
+        self._topics = _KeptTopics()
         self._store: KafkaParkedStore | None = None
         self.lost: LostEvents | None = None
 
@@ -205,7 +219,7 @@ class LossReader:
         if config.relay.on_database_change != "reanchor":
             return
         if self._store is None:
-            if not kafka_topics(config).facts([parked_topic_name(config.app, self._journal)]):
+            if not self._topics(config).facts([parked_topic_name(config.app, self._journal)]):
                 return
             self._store = parked_store(config, self._journal, 0)
         self.lost = LostEvents.from_notes(self._store.follow().notes)

@@ -4,6 +4,7 @@ import socket
 import struct
 import sys
 import threading
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -27,6 +28,7 @@ class Api(IntEnum):
     LIST_OFFSETS = 2
     METADATA = 3
     FIND_COORDINATOR = 10
+    DESCRIBE_GROUPS = 15
     API_VERSIONS = 18
     INIT_PRODUCER_ID = 22
     ADD_PARTITIONS_TO_TXN = 24
@@ -41,6 +43,9 @@ class Proxy:
 
     Attributes:
         address: ``host:port`` for clients.
+        accepted: the number of connections so far.
+        requests: the requests so far, by API key.
+        max_request_bytes: a larger request cuts the connection, as a broker's limit does.
         lost: responses dropped so far, by API key.
         change_answers: gets a response's API key and frame, and returns the frames to send. It may
             wait, or raise ConnectionError to cut the connection.
@@ -58,6 +63,9 @@ class Proxy:
         self._lock = threading.Lock()
         self._to_lose: dict[Api, int] = {}
         self._commits_before = 0
+        self.accepted = 0
+        self.requests = Counter[int]()
+        self.max_request_bytes = sys.maxsize
         self.lost: dict[Api, int] = dict.fromkeys(Api, 0)
         self.change_answers = lambda _, frame: [frame]
         self._links: list[_Link] = []
@@ -105,6 +113,7 @@ class Proxy:
                 client, _ = self._listener.accept()
             except TimeoutError:
                 continue
+            self.accepted += 1
             try:
                 broker = socket.create_connection(self._broker, timeout=5)
             except OSError:
@@ -129,6 +138,10 @@ class Proxy:
     def _requests(self, link: "_Link") -> None:
         while (frame := _read_frame(link.client, self._closed)) is not None:
             api, _, correlation = struct.unpack_from(">hhi", frame)
+            if len(frame) > self.max_request_bytes:
+                return
+            with self._lock:
+                self.requests[api] += 1
             with link.lock:
                 link.waiting[correlation] = api
             link.broker.sendall(struct.pack(">i", len(frame)) + frame)

@@ -2,12 +2,20 @@
 
 from collections.abc import Collection, Iterable
 from concurrent.futures import Future
+from contextlib import suppress
 from enum import Enum
 
-from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicPartition
+from confluent_kafka import (
+    IsolationLevel,
+    KafkaError,
+    KafkaException,
+    TopicCollection,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, ListOffsetsResultInfo, OffsetSpec
 
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
+from bridge.kafka.client.kept import KEPT_LIMIT_S, kept_clients
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
@@ -44,7 +52,7 @@ class KafkaOffsets:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
-        self._admin: AdminClient | None = None
+        self._kept = kept_clients(settings)
 
     def of(self, tps: Collection[PartitionId], *kinds: OffsetKind) -> _Results:
         """List offsets of existing partitions, retrying while the brokers' metadata is stale."""
@@ -70,23 +78,45 @@ class KafkaOffsets:
         return unknown and not existing_on_controller(admin, topics)
 
     def _list_offsets(
-        self, tps: Collection[PartitionId], kinds: Iterable[OffsetKind], gone: Collection[int]
+        self, tps: Collection[PartitionId], kinds: Collection[OffsetKind], gone: Collection[int]
     ) -> _Results:
         if not tps:
             return {}
-        admin = self._admin or create_client(AdminClient, self._settings.administrator())
-        # Do not reuse a client after a failure: it may keep waiting for a removed broker, or keep
-        # reporting a partition as unknown.
-        self._admin = None
+        if found := self._from_kept_client(tps, kinds):
+            return found
+        admin = create_client(AdminClient, self._settings.administrator())
         try:
             _learn_leaders(admin, self._settings, {topic for topic, _ in tps})
             found = _results(_requests(admin, tps, kinds), gone, self._settings)
-            self._admin = admin
+            self._kept.admin = admin
             return found
         finally:
             # A failed request and its error form a cycle that holds this frame until garbage is
             # collected. The client's threads and sockets must not wait for that.
             del admin
+
+    def _from_kept_client(
+        self, tps: Collection[PartitionId], kinds: Iterable[OffsetKind]
+    ) -> _Results:
+        """Return the offsets of all partitions, or else of none."""
+        if (admin := self._kept.admin) is None:
+            return {}
+        found: _Results = {}
+        try:
+            with suppress(KafkaException):
+                # DescribeTopics goes to a random broker, and the client keeps the newest leader.
+                # A plain metadata request would go to the last broker used: the former leader.
+                topics = TopicCollection(list({topic for topic, _ in tps}))
+                described = admin.describe_topics(topics, request_timeout=KEPT_LIMIT_S)
+                for request in described.values():
+                    await_result(request)
+                found = _results(_requests(admin, tps, kinds, KEPT_LIMIT_S), (), self._settings)
+        finally:
+            # It may keep waiting for a removed broker, or keep reporting a partition as unknown.
+            if not found and self._kept.admin is admin:
+                self._kept.admin = None
+            del admin  # as above
+        return found
 
 
 def _results(
@@ -117,7 +147,10 @@ def _offset_of(
 
 
 def _requests(
-    admin: AdminClient, tps: Collection[PartitionId], kinds: Iterable[OffsetKind]
+    admin: AdminClient,
+    tps: Collection[PartitionId],
+    kinds: Iterable[OffsetKind],
+    limit_s: float = CALL_TIMEOUT_S,
 ) -> dict[PartitionId, _Requests]:
     admin.poll(0)  # drains the client's log queue
     where = {tp: TopicPartition(*tp) for tp in tps}
@@ -125,7 +158,7 @@ def _requests(
         admin.list_offsets(
             dict.fromkeys(where.values(), spec),
             isolation_level=isolation,
-            request_timeout=CALL_TIMEOUT_S,
+            request_timeout=limit_s,
         )
         for spec, isolation in (kind.value for kind in kinds)
     ]

@@ -1,14 +1,33 @@
 """Reads one partition of a state topic up to its high watermark."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+
+from confluent_kafka import KafkaException
 
 from bridge.errors import OperatorError, UnavailableError
+from bridge.kafka.client.kept import KEPT_LIMIT_S, ClientSlot, kept_clients
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord, RangeReader, SilenceLimit
 
 __all__ = ["StatePartition"]
+
+
+class _KeptReader(RangeReader):
+    """A reader that fetches nothing between its reads."""
+
+    def read(
+        self, tp: PartitionId, start: int, end: int, limit: SilenceLimit
+    ) -> Iterator[LogRecord]:
+        """Yield the records in [start, end); raises as `polls` does."""
+        self._limit = limit
+        try:
+            yield from self.records({tp: (start, end)})
+        finally:
+            self._limit = None  # it refers to the caller, which refers to this reader
+        self._consumer.assign([])
 
 
 class StatePartition:
@@ -37,6 +56,7 @@ class StatePartition:
         self.display_name = f"{topic}[{partition}]"
         self._wait_s = wait_s
         self._offsets = KafkaOffsets(settings)
+        self._kept = kept_clients(settings)
 
     def span(self, *, stable: bool = False) -> tuple[int, int]:
         """Return log start offset and high watermark, which an open transaction cannot hide.
@@ -72,9 +92,31 @@ class StatePartition:
 
         That function raises UnavailableError if a transaction stays open for too long.
         """
-        limit = SilenceLimit(self._wait_s, self._hidden)
-        with RangeReader(self._settings, limit, committed_only=self.committed_only) as reader:
-            yield lambda start, end: reader.records({self._tp: (start, end)})
+        with self._kept.slot((self._tp[0], self.committed_only)).taken() as slot:
+            yield partial(self._records, slot)
+
+    def _records(self, slot: ClientSlot, start: int, end: int) -> Iterator[LogRecord]:
+        """Read with the kept consumer, and with a new one from where that has failed."""
+        if start >= end:
+            return
+        if slot.client is not None:
+            with suppress(KafkaException, UnavailableError):
+                for record in self._read(slot, start, end, min(self._wait_s, KEPT_LIMIT_S)):
+                    yield record
+                    start = record.offset + 1
+                return
+        yield from self._read(slot, start, end, self._wait_s)
+
+    def _read(self, slot: ClientSlot, start: int, end: int, wait_s: float) -> Iterator[LogRecord]:
+        """Leave the consumer in the slot only if it has read to the end."""
+        reader, slot.client = slot.client, None
+        if reader is None:
+            reader = _KeptReader(self._settings, None, committed_only=self.committed_only)
+        with ExitStack() as unless_finished:
+            unless_finished.enter_context(reader)
+            yield from reader.read(self._tp, start, end, SilenceLimit(wait_s, self._hidden))
+            unless_finished.pop_all()
+        slot.client = reader
 
     def _hidden(self, _tp: PartitionId, reached: int, end: int) -> UnavailableError:
         return UnavailableError(
