@@ -6,6 +6,7 @@ default protocol would therefore silently give an unencrypted, anonymous connect
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from string import whitespace
 from typing import Final
 
 from bridge.config.problems import suggestion
@@ -49,13 +50,15 @@ class KafkaSecurity:
     """The protocol and the login that librdkafka properties select.
 
     Attributes:
-        properties: those with a value, aliases under their main names.
+        properties: those with a value, as librdkafka reads them: aliases under their main names,
+            and values without leading white space.
         protocol: ``PLAINTEXT``, ``SSL``, ``SASL_PLAINTEXT`` or ``SASL_SSL``.
         mechanism: the SASL mechanism; None without SASL.
     """
 
     def __init__(self, properties: Mapping[str, str]) -> None:
-        self.properties = {_ALIASES.get(k, k): v for k, v in properties.items() if v != ""}
+        trimmed = ((name, str(value).lstrip(whitespace)) for name, value in properties.items())
+        self.properties = {_ALIASES.get(name, name): value for name, value in trimmed if value}
         self.protocol = self.properties.get("security.protocol", "PLAINTEXT").upper()
         sasl = self.protocol.startswith("SASL")
         self.mechanism = self.properties.get("sasl.mechanism", "GSSAPI") if sasl else None

@@ -6,7 +6,7 @@ import threading
 import time
 import uuid
 from base64 import b64encode, urlsafe_b64encode
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -30,7 +30,7 @@ from tests.services.ports import reserve_port
 from tests.services.processes import ProcessRunner, prepare, scratch_folder
 from tests.waiting import wait_until
 
-__all__ = ["PASSWORD", "SecuredKafka", "start_secured_kafka"]
+__all__ = ["PASSWORD", "SecuredKafka", "start_secured_kafka", "token_endpoint"]
 
 PASSWORD = "s3cr3t-pw"
 
@@ -44,11 +44,19 @@ _LISTENERS = {
     "MSK": "SASL_SSL",
     "EXPIRED": "SSL",
     "MISNAMED": "SSL",  # advertises an address that its certificate does not list
+    "DOTTED": "SSL",  # advertises `localhost.`
+    "CLEAROAUTH": "SASL_PLAINTEXT",  # advertises 127.0.0.1, so that a proxy can stand before it
 }
+_ADVERTISED = {"MISNAMED": "127.0.0.1", "CLEAROAUTH": "127.0.0.1", "DOTTED": "localhost."}
 _SECURITY = "org.apache.kafka.common.security"
 _PLAIN = f'{_SECURITY}.plain.PlainLoginModule required user_admin="{PASSWORD}";'
 _SCRAM = f"{_SECURITY}.scram.ScramLoginModule required;"
 _OAUTH = f"{_SECURITY}.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=x;"
+
+_FORMS = (
+    b"grant_type=client_credentials&scope=kafka",
+    b"grant_type=client_credentials&scope=kafka%20write&audience=shop",
+)
 
 _RESOURCE_TYPES = {
     "cluster": ResourceType.BROKER,
@@ -89,6 +97,18 @@ class SecuredKafka:
             "sasl.mechanism": mechanism,
             "sasl.username": user,
             "sasl.password": password,
+        }
+
+    def oidc(self, token_url=None):
+        """Return the properties for a login at the listener CLEAROAUTH."""
+        return {
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "OAUTHBEARER",
+            "sasl.oauthbearer.method": "oidc",
+            "sasl.oauthbearer.client.id": "admin",
+            "sasl.oauthbearer.client.secret": PASSWORD,
+            "sasl.oauthbearer.scope": "kafka",
+            "sasl.oauthbearer.token.endpoint.url": token_url or self.token_url,
         }
 
     def set_password(self, user, password=PASSWORD, mechanism=ScramMechanism.SCRAM_SHA_512):
@@ -151,6 +171,8 @@ class _TokenEndpoint(BaseHTTPRequestHandler):
 
     def do_POST(self):
         form = self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.requests.append(form)
+        self.server.responds.wait()
         login = f"Basic {b64encode(f'admin:{PASSWORD}'.encode()).decode()}"
         now = int(time.time())
         claims = {
@@ -164,8 +186,12 @@ class _TokenEndpoint(BaseHTTPRequestHandler):
         status = 200
         if self.headers["Authorization"] != login:
             status, body = 401, b'{"error": "invalid_client"}'
-        elif form != b"grant_type=client_credentials&scope=kafka":
+        elif form not in _FORMS:
             status, body = 400, b'{"error": "invalid_scope"}'
+        with suppress(ConnectionError):  # the client has given up
+            self._respond(status, body)
+
+    def _respond(self, status, body):
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
@@ -177,12 +203,25 @@ class _TokenEndpoint(BaseHTTPRequestHandler):
 
 
 @contextmanager
+def token_endpoint():
+    """Run an endpoint at `url`. It lists its `requests`, and hangs while `responds` is clear."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), _TokenEndpoint) as endpoint:
+        endpoint.url = f"http://127.0.0.1:{endpoint.server_port}/token"
+        endpoint.requests, endpoint.responds = [], threading.Event()
+        endpoint.responds.set()
+        threading.Thread(target=endpoint.serve_forever, daemon=True).start()
+        try:
+            yield endpoint
+        finally:
+            endpoint.responds.set()
+            endpoint.shutdown()
+
+
+@contextmanager
 def start_secured_kafka():
     """Start the broker and its token endpoint."""
     with ExitStack() as stack:
-        endpoint = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), _TokenEndpoint))
-        threading.Thread(target=endpoint.serve_forever, daemon=True).start()
-        stack.callback(endpoint.shutdown)
+        endpoint = stack.enter_context(token_endpoint())
         ports = {}
         for listener in _LISTENERS:
             reserved = reserve_port()
@@ -192,8 +231,7 @@ def start_secured_kafka():
         runner = _runner(folder, _server_properties(folder, node, ports, ca))
         broker = stack.enter_context(KafkaBroker(f"127.0.0.1:{node.client}", [runner], [node]))
         broker.start()
-        token_url = f"http://127.0.0.1:{endpoint.server_port}/token"
-        secured = SecuredKafka(broker, ports, folder, ca, token_url)
+        secured = SecuredKafka(broker, ports, folder, ca, endpoint.url)
         for mechanism in (ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512):
             secured.set_password("admin", mechanism=mechanism)
         yield secured
@@ -206,7 +244,7 @@ def _server_properties(folder, node, ports, ca):
         (folder / f"{name}.p12").write_bytes(identity.keystore(PASSWORD))
     properties = kafka_properties(1, [node])
     for name, protocol in _LISTENERS.items():
-        host = "127.0.0.1" if name == "MISNAMED" else "localhost"
+        host = _ADVERTISED.get(name, "localhost")
         properties["listeners"] += f",{name}://127.0.0.1:{ports[name]}"
         properties["advertised.listeners"] += f",{name}://{host}:{ports[name]}"
         properties["listener.security.protocol.map"] += f",{name}:{protocol}"
@@ -233,6 +271,8 @@ def _server_properties(folder, node, ports, ca):
         "listener.name.sasl.oauthbearer.sasl.jaas.config": _OAUTH,
         "listener.name.clearsasl.sasl.enabled.mechanisms": "SCRAM-SHA-512",
         "listener.name.clearsasl.scram-sha-512.sasl.jaas.config": _SCRAM,
+        "listener.name.clearoauth.sasl.enabled.mechanisms": "OAUTHBEARER",
+        "listener.name.clearoauth.oauthbearer.sasl.jaas.config": _OAUTH,
         "listener.name.reauth.sasl.enabled.mechanisms": "SCRAM-SHA-512",
         "listener.name.reauth.scram-sha-512.sasl.jaas.config": _SCRAM,
         "listener.name.reauth.scram-sha-512.connections.max.reauth.ms": 1_000,

@@ -62,7 +62,6 @@ def denied_acls(settings: KafkaSettings, acls: Collection[Acl], transactional_id
 
 async def _denied(settings: KafkaSettings, acls: Collection[Acl], transaction: str) -> list[Acl]:
     options = client_options(settings.properties, settings.bootstrap_servers)
-    options.pop("client_rack", None)
     client = AIOKafkaClient(
         bootstrap_servers=settings.addresses, request_timeout_ms=_TIMEOUT_MS, **options
     )

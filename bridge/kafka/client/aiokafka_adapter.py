@@ -22,7 +22,13 @@ from bridge.kafka.client.diagnosis import diagnose
 from bridge.kafka.client.errors import outage
 from bridge.kafka.client.lifecycle import in_background
 from bridge.kafka.client.listeners import certificate_error
-from bridge.kafka.client.oauth_tokens import TokenSource, msk_tokens, oidc_tokens
+from bridge.kafka.client.oauth_tokens import (
+    OIDC_PROPERTIES,
+    TokenSource,
+    msk_tokens,
+    oidc_tokens,
+    sasl_extensions,
+)
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.tls import TLS_PROPERTIES, tls_context
 
@@ -30,39 +36,30 @@ __all__ = ["SUPPORTED_PROPERTIES", "client_options", "connect", "translated_erro
 
 _RENAMED = {
     "client.id": "client_id",
-    "client.rack": "client_rack",
     "sasl.kerberos.service.name": "sasl_kerberos_service_name",
     "sasl.mechanism": "sasl_mechanism",
     "sasl.password": "sasl_plain_password",
     "sasl.username": "sasl_plain_username",
 }
-_OIDC = {
-    f"sasl.oauthbearer.{name}"
-    for name in (
-        "client.id",
-        "client.secret",
-        "extensions",
-        "grant.type",
-        "method",
-        "scope",
-        "sub.claim.name",
-        "token.endpoint.url",
-    )
-}
-SUPPORTED_PROPERTIES = {*_RENAMED, *_OIDC, *TLS_PROPERTIES}
+SUPPORTED_PROPERTIES = frozenset({*_RENAMED, *OIDC_PROPERTIES, *TLS_PROPERTIES})
+"""The properties that aiokafka's connections honour."""
+
+_TOLERATED = frozenset({"ssl.providers"})
+"""It is usually set for an old keystore, which `cryptography` reads without it."""
 
 
 def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -> dict[str, Any]:
     """Translate the properties about identity and security; the others do not apply to aiokafka.
+
+    The result suits a connection, a client and a consumer alike.
 
     Raises:
         ConfigError: a property has no counterpart, or a certificate or key cannot be used.
     """
     security = KafkaSecurity(properties)
     given = security.properties
-    if unsupported := sorted(
-        n for n in given.keys() - SUPPORTED_PROPERTIES if n.startswith(("ssl.", "sasl."))
-    ):
+    others = given.keys() - SUPPORTED_PROPERTIES - _TOLERATED
+    if unsupported := sorted(name for name in others if name.startswith(("ssl.", "sasl."))):
         raise ConfigError(
             f"kafka.properties: projections do not support {', '.join(unsupported)}",
             "remove them; projections support TLS certificates and keystores, SASL PLAIN, SCRAM "
@@ -77,17 +74,15 @@ def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -
     if security.mechanism in ("OAUTHBEARER", MSK_IAM):
         msk = security.mechanism == MSK_IAM
         tokens = msk_tokens(bootstrap_servers) if msk else oidc_tokens(security, bootstrap_servers)
-        extensions = given.get("sasl.oauthbearer.extensions", "")
         options["sasl_mechanism"] = "OAUTHBEARER"
-        options["sasl_oauth_token_provider"] = _TokenProvider(tokens, extensions)
+        options["sasl_oauth_token_provider"] = _TokenProvider(tokens, sasl_extensions(security))
     return options
 
 
 class _TokenProvider(AbstractTokenProvider):  # type: ignore[misc]
-    def __init__(self, tokens: TokenSource, extensions: str) -> None:
+    def __init__(self, tokens: TokenSource, extensions: dict[str, str]) -> None:
         self._tokens = tokens
-        pairs = (pair.strip().partition("=") for pair in extensions.split(",") if pair.strip())
-        self._extensions = {name: value for name, _, value in pairs}
+        self._extensions = extensions
 
     async def token(self) -> str:
         try:

@@ -27,7 +27,7 @@ from bridge.kafka.client.listeners import (
     client_certificate_error,
     listener_error,
 )
-from bridge.kafka.client.oauth_tokens import oidc_tokens
+from bridge.kafka.client.oauth_tokens import request_oidc_token
 from bridge.kafka.client.settings import KafkaSettings
 
 __all__ = ["diagnose"]
@@ -77,7 +77,8 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
     errors: list[KafkaError] = []
     properties = settings.administrator() | {"logger": _SILENT, "error_cb": errors.append}
     try:
-        admin = create_client(AdminClient, properties)
+        # A shared token may have been revoked, which is no reason to stop.
+        admin = create_client(AdminClient, properties, shares_token=False)
     except BridgeError as e:
         return e
     request = _probe(admin)
@@ -172,7 +173,7 @@ def _refusal(code: int, address: str, text: str, security: KafkaSecurity) -> Set
 def _token_error(settings: KafkaSettings, text: str) -> BridgeError:
     """Repeat the token request: librdkafka reports neither its HTTP status nor its cause."""
     try:
-        oidc_tokens(settings.security, settings.bootstrap_servers)()
+        request_oidc_token(settings.security, settings.bootstrap_servers)
     except ConfigError:  # a grant that only librdkafka supports
         return _outage(text)
     except BridgeError as e:

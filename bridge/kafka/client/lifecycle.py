@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from confluent_kafka import KafkaException
 
 from bridge.errors import ConfigError
+from bridge.kafka.client.oauth_tokens import with_shared_token
 
 __all__ = ["create_client", "free_clients", "has_live_clients", "in_background"]
 
@@ -30,13 +31,22 @@ reference cycle, with its threads and sockets, and an idle relay almost never co
 _collect_at = _SPARE_CLIENTS
 
 
-def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, Any]) -> T:
+def create_client(
+    client: Callable[[dict[str, Any]], T], properties: dict[str, Any], *, shares_token: bool = True
+) -> T:
     """Create a producer, consumer or admin client.
+
+    Each has a length and is falsy while its queue is empty, so compare it with None.
+
+    Args:
+        shares_token: False makes the client request an OIDC token of its own.
 
     Raises:
         ConfigError: it refuses a property.
         BridgeError: no token for its login can be obtained.
     """
+    if shares_token:
+        properties = with_shared_token(properties)
     if "oauth_cb" in properties:
         # Fetch the token now: inside the client, a failure would cost 10 s and lose its cause.
         properties["oauth_cb"](None)

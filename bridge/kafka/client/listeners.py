@@ -11,7 +11,7 @@ from typing import BinaryIO
 
 from bridge.config.security import KafkaSecurity
 from bridge.errors import SetupError
-from bridge.kafka.client.tls import tls_context
+from bridge.kafka.client.tls import tls_context, trust
 
 __all__ = ["certificate_error", "client_certificate_error", "listener_error"]
 
@@ -110,7 +110,7 @@ def _transport_error(address: str, security: KafkaSecurity) -> SetupError | None
         if security.uses_tls:
             sasl = bool(_sasl_mechanisms(address, None))
         else:
-            any_server = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            any_server = trust({}, "ssl")
             any_server.check_hostname, any_server.verify_mode = False, ssl.CERT_NONE
             _connect(address, any_server).close()
     except OSError as e:

@@ -6,6 +6,7 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 from bridge.config.security import KafkaSecurity
 from bridge.errors import ConfigError
@@ -26,10 +27,28 @@ TLS_PROPERTIES = frozenset(
         "ssl.key.pem",
         "ssl.keystore.location",
         "ssl.keystore.password",
-        "ssl.providers",  # for old keystores, which `cryptography` reads without it
     }
 )
 """The ``ssl.*`` properties that `tls_context` honours."""
+
+
+class _Context(ssl.SSLContext):
+    """Sends and verifies a host name without its trailing dot, as librdkafka and curl do.
+
+    The dot only keeps DNS from trying search domains. No certificate lists it, and Java's servers
+    end a handshake that names it.
+    """
+
+    def wrap_bio(self, *arguments: Any, **keywords: Any) -> ssl.SSLObject:
+        return super().wrap_bio(*arguments, **_without_dot(keywords))
+
+    def wrap_socket(self, *arguments: Any, **keywords: Any) -> ssl.SSLSocket:
+        return super().wrap_socket(*arguments, **_without_dot(keywords))
+
+
+def _without_dot(keywords: dict[str, Any]) -> dict[str, Any]:
+    name = keywords.get("server_hostname")
+    return keywords | {"server_hostname": name.removesuffix(".")} if name else keywords
 
 
 def tls_context(security: KafkaSecurity) -> ssl.SSLContext:
@@ -64,7 +83,7 @@ def trust(properties: Mapping[str, str], prefix: str) -> ssl.SSLContext:
         ConfigError: the CA cannot be read.
     """
     # Not create_default_context: since Python 3.13 it rejects certificates that librdkafka accepts.
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = _Context(ssl.PROTOCOL_TLS_CLIENT)
     location = properties.get(f"{prefix}.ca.location", "probe")
     pem = properties.get(f"{prefix}.ca.pem")
     with _naming(f"{prefix}.ca.*"):

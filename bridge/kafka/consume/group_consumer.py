@@ -88,6 +88,7 @@ class GroupConsumer:
             metadata_max_age_ms=_METADATA_MAX_AGE_MS,
             fetch_max_wait_ms=_FETCH_WAIT_MS,
             max_partition_fetch_bytes=_FETCH_BYTES,
+            client_rack=self._settings.security.properties.get("client.rack"),
             **self._properties,
         )
         await connect(self._bootstrap(), self._settings)

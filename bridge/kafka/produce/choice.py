@@ -5,13 +5,12 @@ from importlib.util import find_spec
 from typing import Literal
 
 from bridge.errors import ConfigError
-from bridge.kafka.client.listeners import certificate_error
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.logs import get_logger
 
-__all__ = ["chosen_publisher", "librdkafka_reason"]
+__all__ = ["bulk_properties", "choose_publisher", "chosen_publisher", "librdkafka_reason"]
 
 # ruff: noqa: PLC0415 - aiokafka is slow to import, and most commands do without it
 
@@ -29,16 +28,42 @@ _HONOURED = frozenset(
 )
 """In addition to the properties that aiokafka's connections take."""
 
-_IRRELEVANT = (
-    "fetch.",
-    "log_level",
-    "max.partition.fetch.bytes",
-    "metadata.max.age.ms",
-    "queue.buffering.max.",
-    "queued.",
-    "session.timeout.ms",
+_FOR_CONSUMERS = frozenset(
+    {
+        "client.rack",
+        "fetch.error.backoff.ms",
+        "fetch.max.bytes",
+        "fetch.message.max.bytes",
+        "fetch.min.bytes",
+        "fetch.queue.backoff.ms",
+        "fetch.wait.max.ms",
+        "max.partition.fetch.bytes",
+        "queued.max.messages.kbytes",
+        "queued.min.messages",
+        "session.timeout.ms",
+    }
 )
-"""How the properties begin that concern consumers, or a queue or timer that bulk does not have."""
+"""librdkafka's producer ignores these too."""
+
+_ONLY_ON_REQUEST = frozenset(
+    {
+        "log_level",
+        "metadata.max.age.ms",
+        "queue.buffering.max.kbytes",
+        "queue.buffering.max.messages",
+        "sasl.kerberos.service.name",
+        "ssl.providers",
+    }
+)
+"""They select librdkafka, but `publisher: bulk` does not fail for them. Bulk has no such log, timer
+or queue, reads old keystores without a provider, and its Kerberos login is untested."""
+
+
+def bulk_properties() -> frozenset[str]:
+    """Return the properties with which `auto` selects bulk; aliases under their main names."""
+    from bridge.kafka.client.aiokafka_adapter import SUPPORTED_PROPERTIES
+
+    return (SUPPORTED_PROPERTIES | _HONOURED | _FOR_CONSUMERS) - _ONLY_ON_REQUEST
 
 
 def librdkafka_reason(wanted: _Wanted, settings: KafkaSettings) -> str | None:
@@ -49,11 +74,29 @@ def librdkafka_reason(wanted: _Wanted, settings: KafkaSettings) -> str | None:
     """
     if wanted == "librdkafka":
         return "kafka.publisher selects it"
-    reason = _obstacle(settings)
+    reason = _obstacle(settings, requested=wanted == "bulk")
     if reason and wanted == "bulk":
         hint = "change kafka.properties, or set kafka.publisher to auto"
         raise ConfigError(f"kafka.publisher is bulk, but {reason}", hint)
     return reason
+
+
+def choose_publisher(
+    wanted: _Wanted, settings: KafkaSettings
+) -> tuple[type[TransactionalPublisher], str | None]:
+    """Return the publisher's class, and why if it is librdkafka's. Raises as `librdkafka_reason`.
+
+    With TLS, `auto` tries a connection: Python and librdkafka have their own builds of OpenSSL, and
+    may look for the system's CAs in other places.
+    """
+    if reason := librdkafka_reason(wanted, settings):
+        return KafkaPublisher, reason
+    from bridge.kafka.produce.bulk.publisher import BulkPublisher
+
+    may_differ = wanted == "auto" and (settings.security.uses_tls or settings.security.uses_oidc)
+    if may_differ and (error := BulkPublisher(settings, "", "", 0, b"").tls_error()):
+        return KafkaPublisher, f"Python's TLS cannot connect: {error}"
+    return BulkPublisher, None
 
 
 def chosen_publisher(wanted: _Wanted, settings: KafkaSettings) -> type[TransactionalPublisher]:
@@ -65,39 +108,25 @@ def chosen_publisher(wanted: _Wanted, settings: KafkaSettings) -> type[Transacti
 def _chosen(
     wanted: _Wanted, servers: str, properties: tuple[tuple[str, str], ...]
 ) -> type[TransactionalPublisher]:
-    settings = KafkaSettings(servers, dict(properties))
-    reason = librdkafka_reason(wanted, settings)
-    if reason is None and wanted == "auto" and _only_librdkafka_may_trust(settings):
-        reason = "the CAs that Python trusts do not include that of the brokers"
-    if reason is not None:
+    kind, reason = choose_publisher(wanted, KafkaSettings(servers, dict(properties)))
+    if reason is None:
+        _log.info("publisher_chosen", publisher="bulk")
+    else:
         _log.info("publisher_chosen", publisher="librdkafka", why=reason)
-        return KafkaPublisher
-    from bridge.kafka.produce.bulk.publisher import BulkPublisher
-
-    _log.info("publisher_chosen", publisher="bulk")
-    return BulkPublisher
+    return kind
 
 
-def _obstacle(settings: KafkaSettings) -> str | None:
-    from bridge.kafka.client.aiokafka_adapter import SUPPORTED_PROPERTIES, client_options
+def _obstacle(settings: KafkaSettings, *, requested: bool) -> str | None:
+    from bridge.kafka.client.aiokafka_adapter import client_options
 
     security = settings.security
-    others = security.properties.keys() - _HONOURED - SUPPORTED_PROPERTIES
-    if names := sorted(name for name in others if not name.startswith(_IRRELEVANT)):
+    others = security.properties.keys() - bulk_properties()
+    if names := sorted(others - _ONLY_ON_REQUEST if requested else others):
         return f"only librdkafka supports {', '.join(names)}"
-    if security.mechanism == "GSSAPI" and find_spec("gssapi") is None:
-        return "Kerberos needs librdkafka or the package gssapi"
+    if security.mechanism == "GSSAPI" and not (requested and find_spec("gssapi")):
+        return "Kerberos needs librdkafka, or kafka.publisher bulk with the package gssapi"
     try:
         client_options(settings.properties, settings.bootstrap_servers)
     except ConfigError as e:
         return e.what
     return None
-
-
-def _only_librdkafka_may_trust(settings: KafkaSettings) -> bool:
-    """Without a configured CA, Python and librdkafka may look for the system's in other places."""
-    security = settings.security
-    has_ca = security.properties.get("ssl.ca.location", "probe") != "probe"
-    if not security.uses_tls or has_ca or "ssl.ca.pem" in security.properties:
-        return False
-    return certificate_error(settings.addresses[0], security) is not None

@@ -84,15 +84,17 @@ def undelivered_error(
     """
     what = f"{records} records were not delivered in time"
     hint = "check that the brokers are up and reachable"
+    if cause:
+        what = f"{what}: {cause}"
     if problems := list(_problems(sorted(partitions), replicas)):
         more = len(problems) - _NAMED
         named = "; ".join(problems[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
-        what = f"{what}: {named}"
+        what = f"{what}{';' if cause else ':'} {named}"
         hint = (
             "bring the missing brokers back: a partition with fewer in-sync replicas than "
             "min.insync.replicas rejects writes"
         )
-    return outage(f"{what}: {cause}" if cause and not problems else what, hint)
+    return outage(what, hint)
 
 
 def _problems(

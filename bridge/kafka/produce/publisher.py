@@ -15,6 +15,7 @@ from bridge.kafka.client.admin_calls import BrokerWait, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import outage, to_bridge_error, to_failure
 from bridge.kafka.client.lifecycle import create_client
+from bridge.kafka.client.oauth_tokens import prefetch_token
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.diagnostics import ThrottleLogger, delivery_timeout_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
@@ -66,6 +67,7 @@ class KafkaPublisher(TransactionalPublisher):
         is_warm = warm is not None and bytes_ == batch_bytes
         self._producer = warm if is_warm else create_client(Producer, self._properties(batch_bytes))
         self._init_transactions(self._live())
+        prefetch_token(self._settings.security, self._settings.bootstrap_servers)
 
     def _init_transactions(self, producer: Producer) -> None:
         wait = BrokerWait(self.INIT_TIMEOUT_S, self._settings)

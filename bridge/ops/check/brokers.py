@@ -4,14 +4,15 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 
 from bridge.config import Config
-from bridge.errors import ConfigError, SetupError
+from bridge.errors import ConfigError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.probe import denied_acls
 from bridge.kafka.acl.required import Acl, Resource, required_acls
-from bridge.kafka.admin.topics import KafkaTopics
+from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.settings import TRANSACTION_TIMEOUT_MS
 from bridge.kafka.factory import kafka_settings, topic_names
-from bridge.ops.check.result import CheckResult
+from bridge.kafka.produce.choice import choose_publisher, librdkafka_reason
+from bridge.ops.check.result import CheckResult, catch_errors
 
 __all__ = ["ABOUT", "broker_problems", "check_acls", "check_brokers"]
 
@@ -21,6 +22,8 @@ _VERIFICATION = "transaction.partition.verification.enable"
 _PROTOCOL_VERSION = "inter.broker.protocol.version"
 _UNKNOWN_HINT = "make sure that the cluster is Kafka 3.6 or later, or gives the same guarantees"
 _MAX_TIMEOUT = "transaction.max.timeout.ms"
+
+_BATCH_BYTES = 1_000_000
 
 _HINT = "grant it; `bridge acls` prints all ACLs"
 _SAMPLE = "acl-test"
@@ -79,16 +82,36 @@ def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckR
         yield CheckResult("error", ABOUT, what, "raise it")
 
 
+def _check_publisher(config: Config, journal: str) -> Iterator[CheckResult]:
+    """Connect the publisher that the relay will choose, as a standby does: it fences no relay."""
+    settings, wanted = kafka_settings(config), config.kafka.publisher
+    kind, reason = choose_publisher(wanted, settings)
+    if reason != librdkafka_reason(wanted, settings):  # the offline check has named the other
+        yield CheckResult("ok", f"journal {journal}", f"publisher librdkafka instead: {reason}")
+    name, topic = f"{config.app}--{journal}--0", cursor_topic_name(config.app, journal)
+    publisher = kind(settings, name, topic, 0, b"")
+    try:
+        publisher.warm(_BATCH_BYTES)
+    except UnavailableError:  # the relay would try again as well, with the next broker
+        publisher.warm(_BATCH_BYTES)
+
+
 def check_acls(
     config: Config, journal: str, tag_topics: Collection[str], existing: Collection[str]
 ) -> Iterator[CheckResult]:
     """Yield an error for each ACL that the relay lacks, and a warning for those it can run without.
+
+    First the relay's publisher connects; its failure is the only result then.
 
     Args:
         tag_topics: the topics of the tags found in the journal.
         existing: the topics that the principal can see.
     """
     about = f"journal {journal}"
+    connected = list(catch_errors(about, _check_publisher(config, journal)))
+    yield from connected
+    if any(check.level == "error" for check in connected):
+        return
     tests = dict(_tests(config, journal, tag_topics, existing))
     try:
         denied = denied_acls(kafka_settings(config), tests, f"{config.app}--{journal}--0")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.errors import ConfigError, SetupError
+from bridge.errors import ConfigError
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce import choice
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
@@ -48,14 +48,34 @@ def test_librdkafka_can_be_selected():
     assert _chosen("librdkafka", {})[0] is KafkaPublisher
 
 
-def test_kerberos_needs_its_package(monkeypatch):
-    monkeypatch.setattr(choice, "find_spec", lambda _: None)
-    assert _chosen("auto", {"security.protocol": "SASL_PLAINTEXT"})[0] is KafkaPublisher
-
-
 @pytest.mark.parametrize(
-    ("error", "kind"), [(SetupError("unknown CA"), KafkaPublisher), (None, BulkPublisher)]
+    "name",
+    [
+        "log_level",
+        "metadata.max.age.ms",
+        "queue.buffering.max.kbytes",
+        "queue.buffering.max.messages",
+        "ssl.providers",
+    ],
 )
+def test_bulk_ignores_some_properties_only_on_request(name):
+    why = f"only librdkafka supports {name}"
+    assert _chosen("auto", {name: "1"}) == (KafkaPublisher, "librdkafka", why)
+    assert _chosen("bulk", {name: "1"})[0] is BulkPublisher
+
+
+def test_bulk_logs_in_with_kerberos_only_on_request_and_with_its_package(monkeypatch):
+    kerberos = {"security.protocol": "SASL_PLAINTEXT", "sasl.kerberos.service.name": "kafka"}
+    monkeypatch.setattr(choice, "find_spec", lambda _: True)
+    assert _chosen("auto", kerberos)[0] is KafkaPublisher
+    assert _chosen("auto", {"security.protocol": "SASL_PLAINTEXT"})[0] is KafkaPublisher
+    assert _chosen("bulk", kerberos)[0] is BulkPublisher
+    monkeypatch.setattr(choice, "find_spec", lambda _: None)
+    with pytest.raises(ConfigError, match="gssapi"):
+        _chosen("bulk", kerberos)
+
+
+@pytest.mark.parametrize(("error", "kind"), [("unknown CA", KafkaPublisher), (None, BulkPublisher)])
 def test_librdkafka_stays_if_python_does_not_trust_the_brokers(monkeypatch, error, kind):
-    monkeypatch.setattr(choice, "certificate_error", lambda *_: error)
+    monkeypatch.setattr(BulkPublisher, "tls_error", lambda _: error)
     assert _chosen("auto", {"security.protocol": "SSL"})[0] is kind

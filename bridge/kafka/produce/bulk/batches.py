@@ -51,7 +51,9 @@ class Compression(NamedTuple):
 
 def compression_of(properties: Mapping[str, str]) -> Compression | None:
     """Return the codec that librdkafka's properties select, at librdkafka's default level."""
-    name = properties.get("compression.type") or properties.get("compression.codec", "none")
+    aliases = ("compression.codec", "compression.type")
+    given = [value for name, value in properties.items() if name in aliases and value.strip()]
+    name = given[-1].strip() if given else "none"
     return {
         "gzip": Compression(1, partial(codec.gzip_encode, compresslevel=6)),
         "snappy": Compression(2, codec.snappy_encode),
@@ -69,6 +71,11 @@ class RecordBatch(NamedTuple):
     attributes: int
     first_ms: int
     max_ms: int
+
+    @property
+    def encoded_bytes(self) -> int:
+        """The length of `encode`'s result."""
+        return _FRAME.size + _HEAD.size + len(self.records)
 
     def encode(self, producer_id: int, epoch: int, sequence: int) -> bytes:
         """Return the batch as it is sent; `sequence` is that of its first record."""

@@ -1,32 +1,50 @@
 """A producer's connections to brokers, each with one request in flight."""
 
 import asyncio
+import socket
+import ssl
 import time
-from collections.abc import Sequence
-from typing import Any, NamedTuple
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Any, NamedTuple, TypeVar
 
 from aiokafka import errors
 from aiokafka.conn import AIOKafkaConnection
 from confluent_kafka import KafkaError, KafkaException
 
+from bridge.core.model.backoff import Backoff
+from bridge.errors import BridgeError
 from bridge.kafka.client.aiokafka_adapter import client_options
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.diagnostics import ThrottleLogger
 
-__all__ = ["Address", "Connections", "NotSentError"]
+__all__ = ["COORDINATOR", "Address", "Connections", "NotSentError", "RotatingLoop", "rotated"]
+
+T = TypeVar("T")
+
+COORDINATOR = -1
+"""The number of a broker's connection for transaction requests, which no quota on records mutes."""
 
 _CONNECT_S = 5.0
 _RESPONSE_MS = 60_000
 """Beyond the deadline of every caller."""
 
-_IDLE_S = 170.0
-"""Load balancers forget a connection that is idle for some minutes, and tell neither end."""
+_IDLE_S = 540.0
+"""Brokers close a connection after ten idle minutes. An idle relay commits every five."""
+
+_KEEPALIVE = {"TCP_KEEPIDLE": 60, "TCP_KEEPALIVE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
+"""Load balancers forget a connection that is silent for some minutes, and tell neither end."""
+
+_RECONNECT = Backoff(first_ms=50, max_ms=1_000)
 
 _SESSION_SHARE = 0.8
 """A broker cuts a connection whose SASL session has expired, so it is replaced before that."""
 
-_NEXT_BROKER_S = 0.25
-"""How long to wait for one broker before another is queried as well."""
+_NEXT_ADDRESS_S = 0.25
+"""How long to wait for a first connection before another address or broker is tried as well."""
+
+_NEXT_BROKER_S = 1.0
+"""The same if a broker is connected already. It must not win just because it needs no login."""
 
 _LOOP_TURNS = 5
 """The turns of the event loop from a socket's reset to a closed connection."""
@@ -44,6 +62,49 @@ class Address(NamedTuple):
 
 class NotSentError(Exception):
     """No connection could be made, so the broker has not seen the request."""
+
+
+def rotated(items: Iterable[T], turn: int) -> list[T]:
+    """Return the distinct items in a fixed order, which starts one item later with each turn."""
+    ordered = sorted(set(items), key=str)
+    first = turn % max(1, len(ordered))
+    return ordered[first:] + ordered[:first]
+
+
+class RotatingLoop(asyncio.SelectorEventLoop):
+    """Starts each connection to a host at the next of its addresses, the first one at `turn`."""
+
+    def __init__(self, turn: int) -> None:
+        super().__init__()
+        self._turn = turn
+        self._lookups = Counter[object]()
+
+    async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
+        turn = self._turn + self._lookups[host, port]
+        self._lookups[host, port] += 1
+        return rotated(await super().getaddrinfo(host, port, **options), turn)
+
+    async def create_connection(self, *arguments: Any, **options: Any) -> Any:
+        options["happy_eyeballs_delay"] = _NEXT_ADDRESS_S
+        transport, protocol = await super().create_connection(*arguments, **options)
+        if not transport.is_closing():
+            _keep_alive(transport.get_extra_info("socket"))
+        return transport, protocol
+
+
+def _keep_alive(connection: socket.socket) -> None:
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in _KEEPALIVE.items():
+        if hasattr(socket, name):  # the names differ by system
+            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+class _Failure(NamedTuple):
+    """The last of some failed attempts in a row to connect."""
+
+    attempts: int
+    retry_at_s: float
+    text: str
 
 
 class _Connection(AIOKafkaConnection):  # type: ignore[misc]
@@ -70,7 +131,10 @@ class _Connection(AIOKafkaConnection):  # type: ignore[misc]
 
 
 class Connections:
-    """Connects on demand.
+    """Connects on demand, with a growing pause after each failure.
+
+    Attributes:
+        tls_error: the last reason why Python has not accepted a broker or the token endpoint.
 
     Raises:
         ConfigError: a certificate or key cannot be used.
@@ -78,7 +142,9 @@ class Connections:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._options = client_options(settings.properties, settings.bootstrap_servers)
-        self._open: dict[tuple[Address, bool], _Connection] = {}
+        self._open: dict[tuple[Address, int], _Connection] = {}
+        self._failures: dict[tuple[Address, int], _Failure] = {}
+        self.tls_error: str | None = None
         self._throttled = ThrottleLogger()
 
     async def drop_closed(self) -> None:
@@ -88,17 +154,17 @@ class Connections:
         for key in [key for key, connection in self._open.items() if not connection.is_usable]:
             self._open.pop(key).abort()
 
-    async def send(self, address: Address, request: Any, *, coordinator: bool = False) -> Any:
+    async def send(self, address: Address, request: Any, number: int = 0) -> Any:
         """Return the response to a request.
 
         Args:
-            coordinator: use a second connection, which a quota on records does not mute.
+            number: which of the connections to this broker to use.
 
         Raises:
             NotSentError: the request may be repeated.
             KafkaException: the outcome is unknown, or the broker lacks the request's version.
         """
-        connection = await self._connection(address, coordinator)
+        connection = await self._connection(address, number)
         try:
             response = await connection.send(request)
         except BaseException as e:
@@ -120,12 +186,14 @@ class Connections:
             NotSentError: all have failed.
         """
         left, running = list(addresses), set[asyncio.Task[Any]]()
+        is_connected = any(one.is_usable for one in self._open.values())
+        patience_s = _NEXT_BROKER_S if is_connected else _NEXT_ADDRESS_S
         try:
             while True:
                 if left:
                     running.add(asyncio.create_task(self.send(left.pop(0), request)))
                 done, _ = await asyncio.wait(
-                    running, timeout=_NEXT_BROKER_S, return_when=asyncio.FIRST_COMPLETED
+                    running, timeout=patience_s, return_when=asyncio.FIRST_COMPLETED
                 )
                 for task in done:
                     running.remove(task)
@@ -144,21 +212,36 @@ class Connections:
         while self._open:
             self._open.popitem()[1].abort()
 
-    async def _connection(self, address: Address, coordinator: bool) -> _Connection:
-        if (connection := self._open.get((address, coordinator))) is not None:
+    async def _connection(self, address: Address, number: int) -> _Connection:
+        key = (address, number)
+        if (connection := self._open.get(key)) is not None:
             if (muted_s := connection.muted_until_s - time.monotonic()) > 0:
                 await asyncio.sleep(muted_s)
             if connection.is_usable:
                 return connection
             connection.abort()
+        if (failure := self._failures.get(key)) and time.monotonic() < failure.retry_at_s:
+            raise NotSentError(failure.text)
         connection = _Connection(*address, request_timeout_ms=_RESPONSE_MS, **self._options)
-        self._open[address, coordinator] = connection
+        self._open[key] = connection
         try:
             async with asyncio.timeout(_CONNECT_S):
                 await connection.connect()
         except Exception as e:  # each SASL mechanism has errors of its own
-            raise NotSentError(f"broker {address}: {_text(e)}") from e
+            text, attempts = f"broker {address}: {_text(e)}", failure.attempts + 1 if failure else 1
+            retry_at_s = time.monotonic() + _RECONNECT.delay_ms(attempts) / 1000
+            self._failures[key] = _Failure(attempts, retry_at_s, text)
+            if _is_tls_error(e):
+                self.tls_error = text
+            raise NotSentError(text) from e
+        self._failures.pop(key, None)
         return connection
+
+
+def _is_tls_error(error: BaseException) -> bool:
+    if isinstance(error.__cause__, BridgeError):  # of the request for a token
+        return error.__cause__.code == "kafka-tls"
+    return isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError)
 
 
 def _failure(code: int, address: Address, cause: BaseException) -> KafkaException:

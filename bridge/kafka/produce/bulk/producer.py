@@ -3,6 +3,10 @@
 A request is repeated only if it was not sent, or after one of the refusals below. Any other error,
 and a missing response, raises `KafkaException`, after which the producer must be dropped. So no
 request is ever overtaken by a later one of the same epoch.
+
+A broker that is cut off from the controller goes on naming itself as leader and coordinator. So a
+producer queries one broker until an answer proves wrong, and then the next. Its successor starts
+with the next broker too.
 """
 
 import asyncio
@@ -29,7 +33,13 @@ from bridge.kafka.client.settings import (
     KafkaSettings,
 )
 from bridge.kafka.produce.bulk.batches import RecordBatch
-from bridge.kafka.produce.bulk.connections import Address, Connections, NotSentError
+from bridge.kafka.produce.bulk.connections import (
+    COORDINATOR,
+    Address,
+    Connections,
+    NotSentError,
+    rotated,
+)
 from bridge.kafka.produce.diagnostics import Replicas
 
 __all__ = ["TransactionalProducer"]
@@ -59,8 +69,15 @@ _SEQUENCES = 2**31
 _TRANSACTION_COORDINATOR = 1
 _ALL_REPLICAS = -1
 _REPLICATION_MS = 10_000
-_REQUEST_BYTES = 8_388_608
-"""A request takes no further batch beyond this size; brokers allow 100 MiB."""
+_REQUEST_BYTES = 990_000
+"""Only a single batch makes a request larger, as with librdkafka. A broker may limit requests to
+about 1 MB, as Azure Event Hubs does, and then just closes the connection."""
+
+_PARTITION_BYTES = 14
+"""The most that a partition adds to a request, besides its batch and its topic's name."""
+
+_REQUESTS_PER_BROKER = 4
+"""A broker serves a connection's requests in turn, so each of these has its own connection."""
 
 _MIN_PAUSE_S, _MAX_PAUSE_S = 0.001, 0.1
 
@@ -81,22 +98,27 @@ class _ProduceRequest(Request[ProduceRequest_v7]):  # type: ignore[misc]
 class TransactionalProducer:
     """One producer id and epoch. Its methods retry for ever, so the caller limits their time.
 
+    Args:
+        turn: selects the broker to query first.
+
     Attributes:
         waiting_for: the cause of the last retry of the running call, if any.
-        replicas: the partitions as the last metadata has described them.
+        replicas: the partitions that metadata has described during the last `write`.
+        unanswered: the broker of each request with batches that has had no response.
         in_transaction: partitions were added, and no request to end the transaction was sent.
     """
 
-    def __init__(self, settings: KafkaSettings, transactional_id: str) -> None:
+    def __init__(self, settings: KafkaSettings, transactional_id: str, turn: int) -> None:
         self.connections = Connections(settings)
         self.waiting_for: str | None = None
         self.replicas: dict[PartitionId, Replicas] = {}
+        self.unanswered: list[Address] = []
         self.in_transaction = False
         self._name = transactional_id
         parts = (address.rpartition(":") for address in settings.addresses)
         self._bootstrap = [Address(host.strip("[]"), int(port)) for host, _, port in parts]
         self._brokers: list[Address] = []
-        self._queries = 0
+        self._turn = turn
         self._coordinator: Address | None = None
         self._leaders: dict[PartitionId, Address] = {}
         self._identity = (-1, -1)
@@ -104,13 +126,15 @@ class TransactionalProducer:
         self._began_s = 0.0
 
     async def connect(self) -> None:
-        """Wait until a broker responds."""
+        """Wait until a broker responds at the address that the cluster advertises for it."""
         await self._begin_call()
         await self._find_leaders(())
+        await self._query(MetadataRequest([], allow_auto_topic_creation=False), bootstrap=False)
 
     async def init(self) -> None:
         """Get a new epoch, which fences all earlier producers and aborts their transaction."""
         await self._begin_call()
+        await self._find_leaders(())  # the bootstrap servers may all be cut off
         request = InitProducerIdRequest(self._name, TRANSACTION_TIMEOUT_MS)
         response = await self._ask_coordinator(request, _only_error)
         self._identity = response.producer_id, response.producer_epoch
@@ -120,6 +144,7 @@ class TransactionalProducer:
     ) -> dict[PartitionId, int]:
         """Open a transaction, and write batches; return the first offset in each partition."""
         await self._begin_call()
+        self.replicas = {}
         await self._find_leaders(batches)
         topics = _by_topic(batches)
         request = AddPartitionsToTxnRequest(self._name, *self._identity, topics)
@@ -134,13 +159,17 @@ class TransactionalProducer:
             by_leader = defaultdict(list)
             for tp in waiting:
                 by_leader[self._leaders[tp]].append(tp)
-            requests = (self._produce(*led, waiting, offsets) for led in by_leader.items())
+            requests = [
+                self._produce(leader, number, partitions, waiting, offsets)
+                for leader, led in by_leader.items()
+                for number, partitions in enumerate(_requests({tp: waiting[tp][-1] for tp in led}))
+            ]
             # All responses are awaited, so that no batch is on its way during an abort.
             for outcome in await asyncio.gather(*requests, return_exceptions=True):
                 if outcome is not None:
                     raise outcome
             if not waiting.keys() <= self._leaders.keys():
-                await self._pause()
+                await self._turn_to_next_broker()
         return offsets
 
     async def end(self, *, commit: bool) -> None:
@@ -152,24 +181,26 @@ class TransactionalProducer:
     async def _produce(
         self,
         leader: Address,
+        connection: int,
         partitions: Iterable[PartitionId],
         waiting: dict[PartitionId, list[RecordBatch]],
         offsets: dict[PartitionId, int],
     ) -> None:
         """Send each partition's last batch in `waiting`, and remove those that were written."""
-        sent, size = dict[PartitionId, bytes](), 0
-        for tp in partitions:
-            sent[tp] = waiting[tp][-1].encode(*self._identity, self._sequences[tp])
-            if (size := size + len(sent[tp])) >= _REQUEST_BYTES:
-                break
+        sent = {
+            tp: waiting[tp][-1].encode(*self._identity, self._sequences[tp]) for tp in partitions
+        }
+        request = _ProduceRequest(self._name, sent.items())
+        self.unanswered.append(leader)
         try:
-            request = _ProduceRequest(self._name, sent.items())
-            response = await self.connections.send(leader, request)
+            response = await self.connections.send(leader, request, connection)
         except NotSentError as e:
+            self.unanswered.remove(leader)
             self.waiting_for = str(e)
             for tp in sent:
                 del self._leaders[tp]
             return
+        self.unanswered.remove(leader)
         results = {(topic, one[0]): one[1:3] for topic, some in response.topics for one in some}
         for tp in sent:
             code, offset = results.get(tp, (KafkaError._BAD_MSG, -1))
@@ -188,7 +219,7 @@ class TransactionalProducer:
         while True:
             try:
                 self._coordinator = address = self._coordinator or await self._find_coordinator()
-                response = await self.connections.send(address, request, coordinator=True)
+                response = await self.connections.send(address, request, COORDINATOR)
             except NotSentError as e:
                 self._coordinator, self.waiting_for = None, str(e)
             else:
@@ -198,7 +229,7 @@ class TransactionalProducer:
                     self._refused(code, _COORDINATOR_REFUSALS, subject or self._name)
                 if errors.keys() & _COORDINATOR_MOVED:
                     self._coordinator = None
-            await self._pause()
+            await (self._pause() if self._coordinator else self._turn_to_next_broker())
 
     async def _find_coordinator(self) -> Address:
         while True:
@@ -206,7 +237,7 @@ class TransactionalProducer:
             if not found.error_code:
                 return Address(found.host, found.port)
             self._refused(found.error_code, _COORDINATOR_REFUSALS, self._name)
-            await self._pause()
+            await self._turn_to_next_broker()
 
     async def _find_leaders(self, partitions: Collection[PartitionId]) -> None:
         while (
@@ -230,20 +261,21 @@ class TransactionalProducer:
                 if leader in brokers:
                     self._leaders[tp] = brokers[leader]
             if not brokers or not all(tp in self._leaders for tp in missing):
-                await self._pause()
+                await self._turn_to_next_broker()
 
-    async def _query(self, request: Any) -> Any:
-        """Query the brokers in turns: one that is cut off from the controller has old metadata."""
+    async def _query(self, request: Any, *, bootstrap: bool = True) -> Any:
+        """Return the response of the broker whose turn it is, or else of any other."""
         while True:
-            self._queries += 1
-            known = self._brokers or self._bootstrap
-            first = self._queries % len(known)
-            addresses = dict.fromkeys([*known[first:], *known[:first], *self._bootstrap])
+            addresses = rotated(self._brokers + (self._bootstrap if bootstrap else []), self._turn)
             try:
-                return await self.connections.query(list(addresses), request)
+                return await self.connections.query(addresses, request)
             except NotSentError as e:
                 self.waiting_for = str(e)
-            await self._pause()
+            await self._turn_to_next_broker()
+
+    async def _turn_to_next_broker(self) -> None:
+        self._turn += 1
+        await self._pause()
 
     async def _begin_call(self) -> None:
         self._began_s, self.waiting_for = time.monotonic(), None
@@ -260,6 +292,21 @@ class TransactionalProducer:
         """Wait for a quarter of the time so far, so that a short refusal costs little."""
         waited_s = time.monotonic() - self._began_s
         await asyncio.sleep(min(_MAX_PAUSE_S, max(_MIN_PAUSE_S, waited_s / 4)))
+
+
+def _requests(batches: Mapping[PartitionId, RecordBatch]) -> list[list[PartitionId]]:
+    """Divide a broker's partitions among requests; those left over wait for the next round."""
+    requests: list[list[PartitionId]] = []
+    room = 0
+    for tp, batch in batches.items():
+        if (size := batch.encoded_bytes + len(tp[0]) + _PARTITION_BYTES) > room:
+            if len(requests) == _REQUESTS_PER_BROKER:
+                break
+            requests.append([])
+            room = _REQUEST_BYTES
+        requests[-1].append(tp)
+        room -= size
+    return requests
 
 
 def _by_topic(pairs: Iterable[tuple[str, Any]]) -> list[tuple[str, list[Any]]]:

@@ -1,8 +1,10 @@
 """The bulk publisher: collects a transaction in memory, and sends it when it ends."""
 
 import asyncio
-from collections.abc import Coroutine, Iterable
+import random
+from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
+from itertools import count
 from typing import Any, TypeVar
 
 from confluent_kafka import KafkaError, KafkaException
@@ -13,6 +15,7 @@ from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
 from bridge.kafka.client.errors import to_bridge_error, to_failure
 from bridge.kafka.client.settings import BATCH_SHARE, KafkaSettings
 from bridge.kafka.produce.bulk.batches import PendingRecords, compression_of
+from bridge.kafka.produce.bulk.connections import RotatingLoop
 from bridge.kafka.produce.bulk.producer import TransactionalProducer
 from bridge.kafka.produce.diagnostics import undelivered_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
@@ -20,6 +23,8 @@ from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublish
 __all__ = ["BulkPublisher"]
 
 T = TypeVar("T")
+
+_FIRST_TURNS = 1_000_000
 
 
 class BulkPublisher(TransactionalPublisher):
@@ -34,16 +39,33 @@ class BulkPublisher(TransactionalPublisher):
         self._session: _Session | None = None
         self._pending = PendingRecords()
         self._batch_bytes = 0
+        self._turns = count(random.randrange(_FIRST_TURNS))
 
     def warm(self, batch_bytes: int) -> None:  # noqa: ARG002
         """Check that a broker responds. Connecting is too quick to keep connections for."""
-        session = _Session(self._settings, self._id)
+        session = self._new_session()
         try:
             session.run(session.producer.connect(), self.WARM_TIMEOUT_S, self._settings)
         except KafkaException as e:
             raise to_bridge_error(e, f"connecting the producer {self._id}") from e
         finally:
             session.close()
+
+    def tls_error(self) -> str | None:
+        """Connect without fencing, and return why Python's TLS rules that out, if it does."""
+        session = self._new_session()
+        connections = session.producer.connections
+        try:
+            session.run(
+                session.producer.connect(),
+                self.WARM_TIMEOUT_S,
+                until=lambda: connections.tls_error is not None,
+            )
+        except KafkaException:
+            return connections.tls_error
+        finally:
+            session.close()
+        return connections.tls_error
 
     def begin(self) -> Failed | None:
         self._live()
@@ -70,11 +92,11 @@ class BulkPublisher(TransactionalPublisher):
 
     def _open(self, batch_bytes: int) -> None:
         self._batch_bytes = int(batch_bytes * BATCH_SHARE)
-        self._session = session = _Session(self._settings, self._id)
+        self._session = session = self._new_session()
         session.run(session.producer.init(), self.INIT_TIMEOUT_S, self._settings)
 
     def _deliver(self, check: OffsetCheck | None) -> Failed | None:
-        session, count = self._live(), len(self._pending)
+        session, records = self._live(), len(self._pending)
         batches = self._pending.batches(self._batch_bytes, self._compression)
         self._pending = PendingRecords()
         try:
@@ -84,7 +106,7 @@ class BulkPublisher(TransactionalPublisher):
                 return self._abort(to_failure(e, "delivering records"))
             producer = session.producer
             described = batches.keys() & producer.replicas.keys()
-            error = undelivered_error(count, described, producer.replicas, producer.waiting_for)
+            error = undelivered_error(records, described, producer.replicas, session.delay)
             return self._abort(Failed(Verdict.NEW_PRODUCER, error))
         failure = check(offsets) if check else None
         return failure and self._abort(failure)
@@ -105,10 +127,16 @@ class BulkPublisher(TransactionalPublisher):
 
     def _abort(self, failure: Failed) -> Failed:
         """Abort as a best effort, and close. The next producer's init aborts anything left open."""
-        if failure.verdict is not Verdict.FENCED and self._live().producer.in_transaction:
+        producer = self._live().producer
+        # An abort must not overtake a batch. An init may: it makes the batch's epoch invalid.
+        may_abort = producer.in_transaction and not producer.unanswered
+        if may_abort and failure.verdict is not Verdict.FENCED:
             self._end(commit=False)
         self.close()
         return failure
+
+    def _new_session(self) -> "_Session":
+        return _Session(self._settings, self._id, next(self._turns))
 
     def _live(self) -> "_Session":
         if self._session is None:
@@ -119,25 +147,36 @@ class BulkPublisher(TransactionalPublisher):
 class _Session:
     """A producer and its event loop."""
 
-    def __init__(self, settings: KafkaSettings, transactional_id: str) -> None:
-        self.producer = TransactionalProducer(settings, transactional_id)
-        self._loop = asyncio.new_event_loop()
+    def __init__(self, settings: KafkaSettings, transactional_id: str, turn: int) -> None:
+        self.producer = TransactionalProducer(settings, transactional_id, turn)
+        self._loop = RotatingLoop(turn)
+
+    @property
+    def delay(self) -> str:
+        """Why the last call has not ended."""
+        if silent := sorted({str(broker) for broker in self.producer.unanswered}):
+            return f"no response from broker {', '.join(silent)}"
+        return self.producer.waiting_for or "no response"
 
     def run(
-        self, call: Coroutine[Any, Any, T], limit_s: float, diagnose: KafkaSettings | None = None
+        self,
+        call: Coroutine[Any, Any, T],
+        limit_s: float,
+        diagnose: KafkaSettings | None = None,
+        until: Callable[[], bool] = lambda: False,
     ) -> T:
         """Return the result of a call of the producer.
 
         Raises:
-            KafkaException: it has failed, or has not ended in time.
+            KafkaException: it has failed, or has not ended in time or by `until`.
             BridgeError: the brokers refuse the connection; only with `diagnose`.
         """
         task, wait = self._loop.create_task(call), BrokerWait(limit_s, diagnose)
         try:
             while not self._loop.run_until_complete(asyncio.wait([task], timeout=POLL_S))[0]:
-                if wait.is_over() and not task.done():
-                    cause = self.producer.waiting_for or "no response"
-                    raise wait.explained(KafkaError(KafkaError._TIMED_OUT, f"timed out: {cause}"))
+                if (wait.is_over() or until()) and not task.done():
+                    late = KafkaError(KafkaError._TIMED_OUT, f"timed out: {self.delay}")
+                    raise wait.explained(late)
             return task.result()
         finally:
             if task.cancel():
