@@ -91,6 +91,7 @@ ErrorCode = Literal[
     "schema-changed",
     "shards-mismatch",
     "change-unfinished",
+    "recovery-refused",
     "reanchor-refused",
     "cut-over-refused",
     "command-refused",

@@ -1,8 +1,9 @@
 """The headers that mark a transaction's first record in each partition, and its cursor."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
+from zlib import crc32
 
 from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.missing_markers import TransactionId
@@ -13,17 +14,17 @@ from bridge.envelope.records import OutboundRecord
 __all__ = [
     "ABORT_ONLY_ID",
     "TransactionRecords",
-    "is_from_another_journal",
+    "fingerprint",
     "resumed_header",
+    "source_of",
     "transaction_header",
     "transaction_of",
     "with_transaction_header",
     "without_transaction",
 ]
 
-_VALUE = re.compile(r"(\d+)\.(\d+)", re.ASCII)
+_VALUE = re.compile(r"(\d{1,30})\.(\d{1,30})", re.ASCII)
 _RESUMED_HEADER = "bridge_resumed"
-_SOURCE_HEADERS = ("ce_source", "bridge_ce_source")  # see `placed_headers`
 
 ABORT_ONLY_ID = TransactionId(0, 0)
 """Marks records that are written only to be aborted; no producer has this number."""
@@ -47,10 +48,21 @@ def transaction_of(headers: Iterable[Header]) -> TransactionId | None:
     return None
 
 
-def is_from_another_journal(headers: Iterable[Header], source: str) -> bool:
-    """Return whether a record names a ``ce_source``, and not this one."""
-    named = [value for name, value in headers if name in _SOURCE_HEADERS]
-    return bool(named) and source not in named
+def source_of(record: OutboundRecord) -> bytes | None:
+    """Return the journal that a record names as its source, if any."""
+    return _own_value(dict(record.headers), "ce_source")
+
+
+def fingerprint(record: OutboundRecord) -> int:
+    """Return a checksum of a record's key and of the event that it names."""
+    headers = dict(record.headers)
+    source, id_ = _own_value(headers, "ce_source"), _own_value(headers, "ce_id")
+    return crc32(b"\0".join((record.key, source or b"", id_ or b"")))
+
+
+def _own_value(headers: Mapping[str, str | bytes | None], name: str) -> bytes | None:
+    value = headers.get(f"bridge_{name}", headers.get(name))  # see `placed_headers`
+    return value.encode() if isinstance(value, str) else value
 
 
 def without_transaction(record: OutboundRecord) -> OutboundRecord:

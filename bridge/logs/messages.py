@@ -48,6 +48,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "shard_failed": "The shard has stopped because of an error.",
     "failed_at_the_end": "The shard has failed while the relay was stopping.",
     "fenced_repeatedly": "The producer is fenced repeatedly; two relays may claim the shard.",
+    "records_missing": "A partition lacks committed records that its brokers had acknowledged.",
     "restored": "Committed records that lacked their transaction marker were written again.",
     "rows_out_of_the_ordinary": "Duplicate rows were dropped, or late rows were published.",
     "parked": "Events were parked or released.",

@@ -15,7 +15,12 @@ from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_health, open_journal
 from bridge.kafka.admin.topic_risks import RiskLog
-from bridge.kafka.admin.topics import cursor_topic_name, dead_letter_topic_name, parked_topic_name
+from bridge.kafka.admin.topics import (
+    cursor_topic_name,
+    dead_letter_topic_name,
+    heads_topic_name,
+    parked_topic_name,
+)
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.membership import GroupMembership
 from bridge.kafka.factory import (
@@ -46,9 +51,17 @@ from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, Transactio
 from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.runtime import Inbox, Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
-from bridge.relay.shard.transaction_recovery import TransactionRecovery
+from bridge.relay.shard.transactions.recovery import TransactionRecovery
+from bridge.relay.shard.transactions.scope import ShardScope
 
-__all__ = ["BATCH_BYTES", "KafkaShardFactory", "RelayRole", "ReshardingStep", "publisher_of"]
+__all__ = [
+    "BATCH_BYTES",
+    "KafkaShardFactory",
+    "RelayRole",
+    "ReshardingStep",
+    "publisher_of",
+    "scope_of",
+]
 
 BATCH_BYTES = 1_048_588
 """Kafka's default ``max.message.bytes``; smaller limits of topics are learned as they are used."""
@@ -100,6 +113,19 @@ def publisher_of(
     topic = cursor_topic_name(config.app, journal)
     new = brokers.publisher or chosen_publisher(config.kafka.publisher, brokers.settings)
     return new(brokers.settings, name, topic, shard, name.encode())
+
+
+def scope_of(config: Config, journal: str, shard: Shard) -> ShardScope:
+    """Return what the recovery of a shard needs from the configuration."""
+    return ShardScope(
+        shard,
+        config.source_of(journal),
+        cursor_topic_name(config.app, journal),
+        parked_topic_name(config.app, journal),
+        dead_letter_topic_name(config.app, journal),
+        heads_topic_name(config.app, journal),
+        _batch_limits(config),
+    )
 
 
 class KafkaShardFactory:
@@ -254,14 +280,14 @@ class KafkaShardFactory:
         number, group, runtime = shard.number, self._role.membership, self._runtime
         publisher, cursors = clients.publisher, clients.cursors
         tails = KafkaTails(self._brokers.settings)
-        internal = (self._cursor_topic, number), (self._parked_topic, number)
+        scope = replace(scope_of(self._config, self._journal, shard), heads=heads_topic)
         heads = None
         if self._heads is not None and clients.heads is not None:
             heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
         return ShardPublisher(
             publisher,
             TransactionRecovery(
-                publisher, cursors, tails, internal, shard, runtime, heads_topic, self._source
+                publisher, cursors, tails, self._brokers.topics.facts, scope, runtime
             ),
             cursors,
             self._state_readers(number),
@@ -336,9 +362,7 @@ class KafkaShardFactory:
             app=self._config.app,
             journal=self._journal,
             owner=self._role.owner,
-            limits=BatchLimits(
-                relay.batch_max_records, relay.batch_max_bytes, relay.transaction_max_partitions
-            ),
+            limits=_batch_limits(self._config),
             poll_interval_ms=relay.poll_interval_ms,
             on_inversion=self._config.journals[self._journal].on_inversion,
             on_poison=relay.on_poison,
@@ -355,6 +379,13 @@ class KafkaShardFactory:
         if self._config.journals[self._journal].capabilities.reads_log:
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings
+
+
+def _batch_limits(config: Config) -> BatchLimits:
+    relay = config.relay
+    return BatchLimits(
+        relay.batch_max_records, relay.batch_max_bytes, relay.transaction_max_partitions
+    )
 
 
 def _has_aggregate_types(journal: Journal) -> bool:

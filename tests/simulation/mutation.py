@@ -33,6 +33,8 @@ class Mutation:
         """Yield the plans in which it must be found."""
         for seed in range(self.within):
             plan = Plan.of_seed(seed).with_plain_projection().on_one_primary()
-            faults = plan.faults - {"prepared", "stale_leader"} | self.required_faults
+            faults = (
+                plan.faults - {"prepared", "stale_leader", "other_producers"} | self.required_faults
+            )
             usual = {"faults": faults, "projections": 0, "ordering": "snapshot"}
             yield replace(plan, **{**usual, **self.world})

@@ -7,7 +7,8 @@ from random import Random
 
 from tests.simulation.cluster import SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
-from tests.simulation.oracle import Oracle
+from tests.simulation.oracle import SUBSCRIBED, Oracle
+from tests.simulation.other_producers import OtherProducers
 from tests.simulation.plan import UNNUMBERED, Plan, RandomStreams
 from tests.simulation.processes import ProcessSlots, SimProcess
 from tests.simulation.projections import ProjectionProcess
@@ -32,6 +33,7 @@ _STEPS_BETWEEN = {
     "stale_leader": 250,
     "switch_over": 300,
     "failover": 500,
+    "other_producers": 12,
 }
 """Mean number of steps between two faults of a kind."""
 
@@ -80,6 +82,9 @@ class Nemesis:
         self._deposed_until_ms = 0.0
         self._backup: AbstractContextManager[None] | None = None
         self._backup_witnesses: set[str] = set()
+        self._others = OtherProducers(
+            targets.broker, streams.of("other_producers"), SUBSCRIBED if plan.projections else ()
+        )
 
     def inject(self, step: int) -> None:
         """Inject the faults that are due."""
@@ -113,6 +118,7 @@ class Nemesis:
         self._broker_up_ms = self._deposed_until_ms = 0.0
         self._led_again_ms = dict.fromkeys(self._led_again_ms, 0.0)
         self.heal(0.0)
+        self._others.end()
         for process in self._alive():
             process.frozen_until_ms = process.cut_off_until_ms = 0.0
 
@@ -141,6 +147,9 @@ class Nemesis:
             case "stale_leader":
                 self._depose_leader(rng)
                 return False  # counted when it responds
+            case "other_producers":
+                # A relay without a cursor refuses topics that hold records.
+                return len(targets.oracle.cursors) >= max(1, self._shards) and self._others.act()
             case "rebalance":
                 for group in targets.groups[1:] if self._at_projections else targets.groups:
                     group.mix()

@@ -43,6 +43,7 @@ FAULTS = (
     "reset",
     "switch_over",
     "failover",
+    "other_producers",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
@@ -56,7 +57,7 @@ _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change the guarantees or the course of a run, with their share of the plans."""
 
 _APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"} | {
-    name: f"with_{name}" for name in PROJECTION_FAULTS | SWITCH_OVERS
+    name: f"with_{name}" for name in PROJECTION_FAULTS | SWITCH_OVERS | {"other_producers"}
 }
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
@@ -134,6 +135,10 @@ class Plan:
     def on_one_primary(self) -> "Plan":
         """Return the plan without switch-overs."""
         return replace(self, faults=self.faults - SWITCH_OVERS)
+
+    def without_other_producers(self) -> "Plan":
+        """Return the plan in which only the relays write to the tag topics."""
+        return replace(self, faults=self.faults - {"other_producers"})
 
     @classmethod
     def of_environment(cls, seed: int) -> "Plan":

@@ -33,6 +33,7 @@ _SHOWN = (
     ("lost_marks", "partitions without leaders"),
     ("unmarked", "records left without a mark"),
     ("owed", "of them committed ones"),
+    ("other_producers", "writes of other producers to the tag topics"),
     ("database_crash", "database crashes"),
     ("clock_jump", "clock jumps"),
     ("late_commit", "late commits"),

@@ -31,7 +31,8 @@ from bridge.relay.shard.ports import StateReaders
 from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, TransactionLimits
 from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.topic_catalog import TopicCatalog
-from bridge.relay.shard.transaction_recovery import TransactionRecovery
+from bridge.relay.shard.transactions.recovery import TransactionRecovery
+from bridge.relay.shard.transactions.scope import ShardScope
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
 from tests.simulation.generic_link import GenericLink
 from tests.simulation.membership import SimMembership
@@ -44,6 +45,7 @@ __all__ = ["LETTERS", "SimShards"]
 
 LETTERS = "shop--orders--dlq"
 _BATCH_BYTES = 1_048_588
+_LIMITS = BatchLimits(6, 100_000, 4)
 _LEFT_OPEN_MS = 1_000.0
 _BY_LOG = {"wal": MemoryWalJournal, "binlog": MemoryBinlogJournal}
 _SCANS = WatermarkSettings(
@@ -133,10 +135,15 @@ class SimShards:
                 publisher,
                 cursors,
                 MemoryTails(self.link),
-                ((CURSORS, shard), (PARKED, shard)),
-                Shard(shard, self.shards),
+                topics.facts,
+                ShardScope(
+                    Shard(shard, self.shards),
+                    "/shop/orders",
+                    *(CURSORS, PARKED, LETTERS, HEADS),
+                    _LIMITS,
+                    None if heads is None else heads.identity,
+                ),
                 self.runtime,
-                None if heads is None else heads.identity,
             ),
             cursors,
             StateReaders(siblings, parked),
@@ -180,7 +187,7 @@ class SimShards:
             app="shop",
             journal="orders",
             owner=self.owner,
-            limits=BatchLimits(6, 100_000, 4),
+            limits=_LIMITS,
             poll_interval_ms=100,
             poll_growth=2,  # each empty poll takes one of the world's steps
             on_inversion="late" if self.late else "stop",

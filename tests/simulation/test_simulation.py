@@ -19,11 +19,15 @@ from tests.simulation.silence import silenced
 from tests.simulation.world import Result, run_plan
 
 
+def _alone(seed: int) -> Plan:
+    return Plan.of_seed(seed).without_other_producers()
+
+
 def _plain(seed: int) -> Plan:
-    return Plan.of_seed(seed).with_plain_projection().on_one_primary()
+    return _alone(seed).with_plain_projection().on_one_primary()
 
 
-_HIDDEN_CURSOR = Plan.of_seed(2865).on_one_primary()
+_HIDDEN_CURSOR = _alone(2865).on_one_primary()
 _HIDDEN_RESTORE = "restore_behind_a_deposed_leader"
 
 _ONCE_FAILED = {
@@ -52,51 +56,51 @@ _ONCE_FAILED = {
         {"stale_leader", "takeover"},
     ),
     "new shards started on a restored database while a deposed leader hid the only cursor": (
-        _HIDDEN_CURSOR,
-        {"restore", "stale_leader"},
+        replace(_HIDDEN_CURSOR, entities=1),
+        {_HIDDEN_RESTORE, "restore", "stale_leader"},
     ),
     "the same, with the restore at that very moment": (
         Plan(219, 300, frozenset({"restore", "stale_leader", "slow", "crash"}), 3, 2, 4, shards=3),
         {_HIDDEN_RESTORE, "stale_leader"},
     ),
     "the old witness of an aborted, stale cursor hid a restore": (
-        Plan.of_seed(45),
+        _alone(45),
         {"restore", "stale_leader"},
     ),
-    "a second failover lost what the first had kept": (Plan.of_seed(1990), {"failover_refused"}),
+    "a second failover lost what the first had kept": (_alone(466), {"failover_refused"}),
     "a hanging transaction stalled a fenced relay, whose lost cursors then looked like a restore": (
-        Plan.of_seed(3930),
+        _alone(3930),
         {"lost_marks", "unmarked"},
     ),
     "a successor renewed the witness twice after a switch-over, and its only cursor was lost": (
-        Plan.of_seed(7107),
+        _alone(7107),
         {"switch_over", "lost_marks", "unmarked"},
     ),
     "the oracle took a commit under way at a second failover for one on the new primary": (
-        Plan.of_seed(9305),
+        _alone(944),
         {"failover_refused"},
     ),
 }
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
 _FIRST_SEEDS = {
-    "commits-during-a-reset": 38,
+    "commits-during-a-reset": 10,
     "cursor-kept-across-producers": 96,
     "cursor-read-up-to-stable-offset": 12,
-    "cut-transaction-not-put-back": 13,
+    "cut-transaction-not-put-back": 29,
     "ids-given-up-without-second-read": 413,
     "late-events-forgotten": 52,
     "late-outcomes-accepted": 15,
     "log-position-not-advanced": 93,
-    "lossy-failover-taken-for-a-switch-over": 32,
+    "lossy-failover-taken-for-a-switch-over": 26,
     "missing-ids-not-in-cursor": 13,
-    "no-fence-between-workers": 1,
+    "no-fence-between-workers": 10,
     "read-ahead-kept-when-starting-over": 15,
     "reset-keeps-dead-letters": 2,
     "stale-cursor-believed": 81,
-    "stale-heads-believed": 124,
+    "stale-heads-believed": 113,
     "unknown-outcome-is-committed": 15,
-    "unknown-outcome-is-resent": 15,
+    "unknown-outcome-is-resent": 30,
     "witness-of-a-successor-driven-out": 95,
 }
 """Seeds that are tried first for faults that take many worlds to show; it only saves time."""
@@ -130,6 +134,7 @@ def test_worlds_that_once_failed_hold(plan: Plan, faults: set[str]) -> None:
 
 
 def test_a_hidden_cursor_hides_a_restore_if_any_shard_may_start_first() -> None:
+    assert run_plan(_HIDDEN_CURSOR).failure is None
     with any_shard_starts_first():
         result = run_plan(_HIDDEN_CURSOR)
     assert result.counts[_HIDDEN_RESTORE] == 1

@@ -11,15 +11,20 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.relay.batching import rows_taken, single_rows
 from bridge.core.relay.effects import CursorRead, Failed, Published
 from bridge.core.relay.machine import RelayMachine
+from bridge.core.relay.manifest import ManifestEntry
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
+from bridge.envelope.records import OutboundRecord
+from bridge.envelope.transactions import transaction_of
 from bridge.errors import UnavailableError
 from bridge.kafka.memory.adapters import MemoryCursorStore, MemoryPublisher
 from bridge.kafka.memory.broker import BrokerError, MemoryBroker
-from bridge.relay.shard import transaction_recovery as recovery
 from bridge.relay.shard.publisher import ShardPublisher
-from bridge.relay.shard.stale_reads import StaleReadGuard
-from bridge.relay.shard.transaction_recovery import RecoveredState, TransactionRecovery
+from bridge.relay.shard.transactions import lost_records
+from bridge.relay.shard.transactions.lost_records import LostRecordFinder
+from bridge.relay.shard.transactions.open_transactions import OpenTransactions
+from bridge.relay.shard.transactions.recovery import RecoveredState, TransactionRecovery
+from bridge.relay.shard.transactions.stale_reads import StaleReadGuard
 from tests.simulation.mutation import Mutation
 
 __all__ = ["TRANSACTION_MUTATIONS"]
@@ -28,6 +33,7 @@ _UNKNOWN = frozenset({"unknown_commit"})
 _STALE = frozenset({"stale_leader", "crash", "unavailable"})
 _BY_HEADS = {"ordering": "watermark"}
 _OUTAGES = {"faults": frozenset({"lost_marks"}), "relays": 1, "shards": 0, "steps": 2_000}
+_SHARED = _OUTAGES | {"faults": frozenset({"lost_marks", "other_producers"})}
 
 
 def _no_fence() -> AbstractContextManager[object]:
@@ -91,9 +97,6 @@ def _cursor_kept() -> AbstractContextManager[object]:
 
 @contextmanager
 def _cursor_up_to_stable() -> Iterator[None]:
-    def ends(recovery: TransactionRecovery, places: Any) -> Any:
-        return recovery._tails.ends(places)
-
     def latest(store: MemoryCursorStore) -> Cursor | None:
         try:
             values = [record.value for record in store._broker.committed(*store._where)]
@@ -103,7 +106,7 @@ def _cursor_up_to_stable() -> Iterator[None]:
 
     with (
         patch.object(MemoryCursorStore, "latest", latest),
-        patch.object(TransactionRecovery, "_ends", ends),
+        patch.object(OpenTransactions, "_first_own", lambda *_: {}),
     ):
         yield
 
@@ -111,7 +114,8 @@ def _cursor_up_to_stable() -> Iterator[None]:
 @contextmanager
 def _marks_believed() -> Iterator[None]:
     def recover(recovery: TransactionRecovery) -> RecoveredState:
-        return RecoveredState(recovery._cursors.latest(), TransactionId(1, 0))
+        recovery.writer.transaction = TransactionId(1, 0)
+        return RecoveredState(recovery._cursors.latest())
 
     with (
         patch.multiple(TransactionRecovery, recover=recover),
@@ -121,14 +125,26 @@ def _marks_believed() -> Iterator[None]:
 
 
 def _nothing_restored() -> AbstractContextManager[object]:
-    return patch.object(recovery, "committed_but_invisible", lambda *_: [])
+    return patch.object(LostRecordFinder, "lost", lambda *_: {})
+
+
+def _any_record_is_own() -> AbstractContextManager[object]:
+    return patch.object(lost_records, "_begins", lambda *_: True)
+
+
+def _any_transaction_with_its_number_is_own() -> AbstractContextManager[object]:
+    def begins(entry: ManifestEntry, record: OutboundRecord) -> bool:
+        return transaction_of(record.headers) == entry.transaction
+
+    return patch.object(lost_records, "_begins", begins)
 
 
 def _ends_believed(topic: str) -> AbstractContextManager[object]:
     check = StaleReadGuard.check
 
-    def without(guard: StaleReadGuard, offsets: Any) -> Failed | None:
-        return check(guard, {place: at for place, at in offsets.items() if topic not in place[0]})
+    def without(guard: StaleReadGuard, offsets: Any, **options: bool) -> Failed | None:
+        checked = {place: at for place, at in offsets.items() if topic not in place[0]}
+        return check(guard, checked, **options)
 
     return patch.object(StaleReadGuard, "check", without)
 
@@ -145,4 +161,6 @@ TRANSACTION_MUTATIONS = (
     Mutation("cursor-read-up-to-stable-offset", 100, _cursor_up_to_stable),
     Mutation("marks-believed", 100, _marks_believed, world=_OUTAGES),
     Mutation("committed-and-unseen-left-so", 200, _nothing_restored, world=_OUTAGES),
+    Mutation("any-record-is-own", 200, _any_record_is_own, world=_SHARED),
+    Mutation("any-producer-is-own", 200, _any_transaction_with_its_number_is_own, world=_SHARED),
 )

@@ -1,18 +1,18 @@
 """Transaction recovery: determine which transactions were committed when markers are missing.
 
 Kafka can end a transaction without writing its marker to every partition. The records there stay
-open, and the same producer's next marker decides them too. So a relay first aborts all of them,
-then finds those that it had committed, and publishes them again.
+open, and the same producer's next marker decides them too. So a relay first finds those that it had
+committed, then aborts all of them, and publishes the committed ones again.
 
 Each transaction writes its id to every partition that it touches, including the cursor's. All
 transactions of a producer except the last are committed, because a producer is dropped after its
 first failure.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable
 from typing import Generic, NamedTuple, TypeVar
 
-__all__ = ["InvisibleRecord", "TransactionId", "committed_but_invisible", "last_committed_cursor"]
+__all__ = ["InvisibleRecord", "TransactionId", "committed_but_invisible"]
 
 R = TypeVar("R")
 
@@ -38,6 +38,10 @@ class TransactionId(NamedTuple):
     def successor(self) -> "TransactionId":
         """The next producer's first transaction."""
         return TransactionId(self.producer + 1, 0)
+
+    def implies(self, other: "TransactionId") -> bool:
+        """Return whether `other` is this transaction or an earlier one of the same producer."""
+        return self.producer == other.producer and other <= self
 
 
 class InvisibleRecord(NamedTuple, Generic[R]):
@@ -68,22 +72,5 @@ def committed_but_invisible(tail: Iterable[InvisibleRecord[R]], last: Transactio
             runs.pop(transaction, None)
             run = runs[transaction] = []
         run.append(record)
-    committed = [run for id_, run in runs.items() if (last.producer, 0) <= id_ <= last]
+    committed = [run for id_, run in runs.items() if last.implies(id_)]
     return [record for run in committed for record in run]
-
-
-def last_committed_cursor(
-    cursors: Sequence[InvisibleRecord[R]], seen: Collection[TransactionId]
-) -> tuple[TransactionId, R] | None:
-    """Return the last invisible cursor whose transaction was committed; None if there is none.
-
-    If ``read_committed`` consumers see none of a transaction's records, it is treated as aborted
-    and its rows are published again.
-
-    Args:
-        seen: the transactions that have visible records.
-    """
-    for transaction, record in reversed(cursors):
-        if transaction is not None and transaction in seen:
-            return transaction, record
-    return None

@@ -88,6 +88,13 @@ class _Partition:
             if record is not None and not hidden:
                 yield record
 
+    def append(self, transaction: _Transaction | None, record: OutboundRecord) -> int:
+        """Append a record, and return its offset."""
+        _, partition, key, value, timestamp_ms, headers = record
+        stored = StoredRecord(len(self.log), partition, key, value, timestamp_ms, tuple(headers))
+        self.log.append((transaction, stored))
+        return stored.offset
+
     def mark(self, owner: "_Owner", outcome: _Outcome) -> None:
         """Write a transaction marker. It also decides the owner's transactions without one."""
         for producer, transaction in self.undecided:
@@ -250,16 +257,12 @@ class MemoryBroker:
                 raise BrokerError("MSG_SIZE_TOO_LARGE")
             log = self._partition(record.topic, record.partition)
             transaction.touched.append(log)
-            stored = StoredRecord(
-                len(log.log),
-                record.partition,
-                record.key,
-                record.value,
-                record.timestamp_ms,
-                tuple(record.headers),
-            )
-            log.log.append((transaction, stored))
-            return stored.offset
+            return log.append(transaction, record)
+
+    def append(self, record: OutboundRecord) -> int:
+        """Append a record outside any transaction, and return its offset."""
+        with self._lock:
+            return self._partition(record.topic, record.partition).append(None, record)
 
     def commit(self, session: ProducerSession) -> None:
         """Commit the session's transaction."""

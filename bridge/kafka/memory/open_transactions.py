@@ -6,7 +6,7 @@ from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.memory.adapters import translated_errors
 from bridge.kafka.memory.broker import MemoryBroker, StoredRecord
-from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
+from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
 
 __all__ = ["MemoryTails"]
 
@@ -24,13 +24,19 @@ class MemoryTails:
         return {tp: LogEnd(0, stable, end) for tp, (stable, end) in found.items()}
 
     def read(
-        self, spans: Mapping[PartitionId, tuple[int, int]], *, committed: bool
+        self,
+        spans: Mapping[PartitionId, tuple[int, int]],
+        *,
+        committed: bool,
+        keep: RecordFilter | None = None,
     ) -> dict[PartitionId, list[WrittenRecord]]:
         """Return each partition's records in [start, end), optionally only the committed ones."""
         read = self._broker.committed if committed else self._broker.written
         with translated_errors("reading partitions"):
             return {
-                tp: [_written(tp, r) for r in read(*tp) if start <= r.offset < end]
+                tp: list(
+                    filter(keep, (_written(tp, r) for r in read(*tp) if start <= r.offset < end))
+                )
                 for tp, (start, end) in spans.items()
             }
 

@@ -1,12 +1,11 @@
 """Reads the ends of partitions, including records of open and aborted transactions."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import chain
 from typing import NamedTuple
 
 from confluent_kafka import KafkaException, Message
 
-from bridge.envelope.headers import encode_nul_values
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage, to_bridge_error
@@ -14,7 +13,7 @@ from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
 
-__all__ = ["KafkaTails", "LogEnd", "WrittenRecord"]
+__all__ = ["KafkaTails", "LogEnd", "RecordFilter", "WrittenRecord"]
 
 _SILENCE_LIMIT_S = 10.0
 """A former leader stays silent for ever, and the retry needs time too."""
@@ -41,6 +40,9 @@ class WrittenRecord(NamedTuple):
     record: OutboundRecord
 
 
+RecordFilter = Callable[[WrittenRecord], bool]
+
+
 class KafkaTails:
     """Reads many partitions at once; calls raise errors of :mod:`bridge.errors`."""
 
@@ -59,12 +61,13 @@ class KafkaTails:
         return {tp: LogEnd(*(one.offset for one in offsets)) for tp, offsets in results.items()}
 
     def read(
-        self, spans: OffsetRanges, *, committed: bool
+        self, spans: OffsetRanges, *, committed: bool, keep: RecordFilter | None = None
     ) -> dict[PartitionId, list[WrittenRecord]]:
         """Return each partition's records in [start, end), in order.
 
         Args:
             committed: read with ``read_committed`` instead of ``read_uncommitted``.
+            keep: selects the records; the others take no memory.
         """
         found: dict[PartitionId, list[WrittenRecord]] = {tp: [] for tp in spans}
         if all(start >= end for start, end in spans.values()):
@@ -73,7 +76,9 @@ class KafkaTails:
         try:
             with RangeReader(self._settings, limit, committed_only=committed) as reader:
                 for tp, offset, message in chain.from_iterable(reader.polls(spans)):
-                    found[tp].append(WrittenRecord(offset, _record(tp, message)))
+                    written = WrittenRecord(offset, _record(tp, message))
+                    if keep is None or keep(written):
+                        found[tp].append(written)
         except KafkaException as e:
             raise to_bridge_error(e, "reading the ends of partitions") from e
         return found
@@ -85,6 +90,17 @@ def _unfinished(tp: PartitionId, _reached: int, end: int) -> UnavailableError:
 
 
 def _record(tp: PartitionId, message: Message) -> OutboundRecord:
-    headers = ((name, (text or b"").decode(errors="replace")) for name, text in headers_of(message))
+    """Return a record that the publishers send with the same bytes."""
+    try:
+        headers = [(name, _header_value(value)) for name, value in headers_of(message)]
+    except (UnicodeDecodeError, SystemError):  # another producer's header name is not UTF-8
+        headers = []
     key, (_, timestamp_ms) = message.key() or b"", message.timestamp()
-    return OutboundRecord(*tp, key, message.value(), timestamp_ms, encode_nul_values(headers))
+    return OutboundRecord(*tp, key, message.value(), timestamp_ms, headers)
+
+
+def _header_value(value: bytes | None) -> str | bytes | None:
+    try:
+        return value if value is None or 0 in value else value.decode()
+    except UnicodeDecodeError:
+        return value

@@ -1,36 +1,28 @@
 """`bridge topics accept-partitions`: write higher partition counts into a journal's cursors."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, PartitionSwitch, TopicIdentity
 from bridge.core.model.partition_history import switched
 from bridge.core.model.sharding import Shard
-from bridge.core.relay.effects import Failed, Verdict
+from bridge.core.relay.effects import Failed
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.records import TopicFacts
-from bridge.envelope.transactions import transaction_header
 from bridge.errors import SetupError, UnavailableError
 from bridge.kafka.admin.topic_identity import require_acceptable_topic
-from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
+from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import cursor_store
 from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.ops.cursors.fenced_commit import fencing, on_new_producers
 from bridge.ops.cursors.show import read_cursors
 from bridge.relay.factory import process_name, require_no_running_relays
-from bridge.relay.shard.ports import Publisher
-from bridge.relay.shard.runtime import ThreadRuntime
-from bridge.relay.shard.transaction_recovery import TransactionRecovery
-from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
+from bridge.relay.shard.transactions.recovery import TransactionRecovery
 
 __all__ = ["Growth", "PartitionUpdater"]
-
-_PRODUCERS = 4
-"""Recovery needs a new producer after each group of hanging transactions that it aborts."""
 
 
 class Growth(NamedTuple):
@@ -102,25 +94,12 @@ class PartitionUpdater:
             )
 
     def _switch(self, shard: Shard) -> Mapping[str, PartitionSwitch]:
-        config, journal, left = self._config, self._journal, _PRODUCERS
-        while True:
-            with closing(publisher_of(config, journal, shard.number, self._brokers)) as publisher:
-                result = publisher.open(BATCH_BYTES) or self._commit(publisher, shard)
-            if not isinstance(result, Failed):
-                return result
-            left -= 1
-            if result.verdict is not Verdict.NEW_PRODUCER or left == 0:
-                raise result.error
+        with fencing(self._config, self._journal, shard, self._brokers) as recovery:
+            return on_new_producers(recovery, partial(self._commit, recovery))
 
-    def _commit(self, publisher: Publisher, shard: Shard) -> dict[str, PartitionSwitch] | Failed:
-        """Recover as a relay does, so that no record with the old count follows the switch."""
-        config, journal, settings = self._config, self._journal, self._brokers.settings
-        tails, store = KafkaTails(settings), cursor_store(config, journal, shard.number, settings)
-        internal = (
-            (cursor_topic_name(config.app, journal), shard.number),
-            (self._parked_topic, shard.number),
-        )
-        recovery = TransactionRecovery(publisher, store, tails, internal, shard, ThreadRuntime())
+    def _commit(self, recovery: TransactionRecovery) -> dict[str, PartitionSwitch] | Failed:
+        """Recover first, so that no record with the old count follows the switch."""
+        tails, shard = KafkaTails(self._brokers.settings), recovery.scope.shard
         recovered = recovery.recover()
         if isinstance(recovered, Failed):
             return recovered
@@ -135,10 +114,7 @@ class PartitionUpdater:
             ends = _ends(tails, shard, topic)
             topics[topic.name] = switched(topics[topic.name], topic.partitions, ends)
         accepted = replace(cursor, owner=process_name(), topics=tuple(topics.values()))
-        headers = [transaction_header(recovered.transaction)]
-        failure = publisher.begin() or publisher.commit(
-            encode_cursor(accepted), headers, recovery.guard.check
-        )
+        failure = recovery.writer.begin() or recovery.writer.commit(accepted)
         return failure or {topic.name: topics[topic.name].switches[-1] for topic in now}
 
 

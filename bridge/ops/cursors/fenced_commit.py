@@ -1,13 +1,15 @@
 """Commit a shard's cursor from a command, fencing the shard's relay."""
 
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import replace
+from functools import partial
+from typing import TypeVar
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.core.relay.effects import Failed
-from bridge.envelope.cursor_codec import encode_cursor
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import cursor_topic_name
@@ -16,13 +18,26 @@ from bridge.kafka.factory import cursor_store
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.state.cursors import latest_cursors
 from bridge.relay.factory import process_name, require_no_running_relays
-from bridge.relay.shard.stale_reads import StaleReadGuard
-from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
+from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard.transactions.recovery import TransactionRecovery
+from bridge.relay.shard_factory import BATCH_BYTES, publisher_of, scope_of
 
-__all__ = ["CursorUpdate", "commit_fenced", "cursors_in_use", "update_cursors"]
+__all__ = [
+    "CursorUpdate",
+    "commit_fenced",
+    "cursors_in_use",
+    "fencing",
+    "on_new_producers",
+    "update_cursors",
+]
+
+T = TypeVar("T")
 
 CursorUpdate = Callable[[Cursor | None], Cursor]
 """Maps the last committed cursor to the next one."""
+
+_PRODUCERS = 6
+"""Recovery needs a new producer after each abort."""
 
 
 def commit_fenced(
@@ -32,21 +47,56 @@ def commit_fenced(
     brokers: Brokers,
     change: CursorUpdate,
     records: Sequence[OutboundRecord] = (),
+    *,
+    skip_unidentified: bool = False,
 ) -> None:
     """Fence the shard's producer, then commit the updated cursor and `records` atomically.
 
+    Args:
+        skip_unidentified: see `TransactionRecovery.recover`.
+
     Raises:
-        BridgeError: the outcome of the commit is unknown.
+        BridgeError: recovery has failed, or the outcome of the commit is unknown.
     """
-    with closing(publisher_of(config, journal, shard, brokers)) as publisher:
-        _require(publisher.open(BATCH_BYTES))
-        store = cursor_store(config, journal, shard, brokers.settings)
-        guard = StaleReadGuard(KafkaTails(brokers.settings))
-        cursor = change(store.latest())
-        guard.note(store.read_ends, state=True)
-        _require(publisher.begin())
-        _require(publisher.send(records))
-        _require(publisher.commit(encode_cursor(cursor), (), guard.check))
+    owned = Shard(shard, config.relay.shards)
+    with fencing(config, journal, owned, brokers) as recovery:
+        recover = partial(recovery.recover, skip_unidentified=skip_unidentified)
+        cursor, writer = change(on_new_producers(recovery, recover).cursor), recovery.writer
+        if failure := writer.begin() or writer.send(records) or writer.commit(cursor):
+            raise failure.error
+
+
+@contextmanager
+def fencing(
+    config: Config, journal: str, shard: Shard, brokers: Brokers
+) -> Iterator[TransactionRecovery]:
+    """Provide a shard's recovery, and close its producer afterwards.
+
+    A command recovers as a relay does, because its cursor replaces the last one's manifest.
+    """
+    store = cursor_store(config, journal, shard.number, brokers.settings)
+    tails, scope = KafkaTails(brokers.settings), scope_of(config, journal, shard)
+    with closing(publisher_of(config, journal, shard.number, brokers)) as publisher:
+        yield TransactionRecovery(
+            publisher, store, tails, brokers.topics.facts, scope, ThreadRuntime()
+        )
+
+
+def on_new_producers(recovery: TransactionRecovery, attempt: Callable[[], T | Failed]) -> T:
+    """Return the result of `attempt`, with a new producer each time that it asks for one.
+
+    Raises:
+        BridgeError: no producer can be opened, or the last attempt has failed.
+    """
+    left = _PRODUCERS
+    while True:
+        if failure := recovery.open(BATCH_BYTES):
+            raise failure.error
+        if not isinstance(result := attempt(), Failed):
+            return result
+        left -= 1
+        if result.verdict is not Verdict.NEW_PRODUCER or left == 0:
+            raise result.error
 
 
 def cursors_in_use(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
@@ -79,8 +129,3 @@ def update_cursors(
     require_no_running_relays(config, journal, brokers)
     for cursor in cursors:
         commit_fenced(config, journal, cursor.shard, brokers, changed)
-
-
-def _require(failure: Failed | None) -> None:
-    if failure is not None:
-        raise failure.error

@@ -89,7 +89,8 @@ class CursorReset:
     def _commit(
         self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
     ) -> None:
-        commit_fenced(self._config, self._journal, shard, self._brokers, change, records)
+        config, journal, brokers = self._config, self._journal, self._brokers
+        commit_fenced(config, journal, shard, brokers, change, records, skip_unidentified=True)
 
     def _parked_record(self, shard: int, key: bytes, value: bytes) -> OutboundRecord:
         topic = parked_topic_name(self._config.app, self._journal)

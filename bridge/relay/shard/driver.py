@@ -164,7 +164,8 @@ class RelayDriver:
 
     def _prefetch(self, thread: _ReaderThread) -> None:
         self._take_outcomes(wait_ms=0)
-        effect = self._machine.prefetch(self._clock_ms())
+        self._turn_ms = self._clock_ms()
+        effect = self._machine.prefetch(self._turn_ms)
         if effect is not None:
             thread.submit(effect)
 

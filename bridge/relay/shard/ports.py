@@ -16,7 +16,7 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
-from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
+from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
 from bridge.kafka.produce.transactional import OffsetCheck
 
 __all__ = [
@@ -92,9 +92,13 @@ class PartitionTails(Protocol):
         """Return the offsets of the partitions that exist."""
 
     def read(
-        self, spans: Mapping[PartitionId, tuple[int, int]], *, committed: bool
-    ) -> Mapping[PartitionId, Sequence[WrittenRecord]]:
-        """Return each partition's records in [start, end), optionally only the committed ones."""
+        self,
+        spans: Mapping[PartitionId, tuple[int, int]],
+        *,
+        committed: bool,
+        keep: RecordFilter | None = None,
+    ) -> Mapping[PartitionId, list[WrittenRecord]]:
+        """Return each partition's records in [start, end); see `KafkaTails`."""
 
 
 class ParkedStore(Protocol):

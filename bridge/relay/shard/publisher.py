@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.restore_digests import last_events_after
@@ -20,15 +21,9 @@ from bridge.core.relay.effects import (
     Verdict,
 )
 from bridge.core.relay.missing_markers import TransactionId
-from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import (
-    TransactionRecords,
-    resumed_header,
-    transaction_header,
-    with_transaction_header,
-)
+from bridge.envelope.transactions import resumed_header
 from bridge.errors import BridgeError, FencedError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.relay.shard.ports import (
@@ -39,7 +34,7 @@ from bridge.relay.shard.ports import (
     failed,
 )
 from bridge.relay.shard.runtime import Runtime
-from bridge.relay.shard.transaction_recovery import TransactionRecovery
+from bridge.relay.shard.transactions.recovery import TransactionRecovery
 
 __all__ = ["HeadsOutput", "ShardPublisher", "TransactionLimits"]
 
@@ -101,7 +96,6 @@ class ShardPublisher:
     ) -> None:
         self.publisher = publisher
         self._recovery = recovery
-        self._transaction = TransactionId(0, 0)
         self._resumed: TransactionId | None = None
         self._is_first = False
         self._cursors = cursors
@@ -125,9 +119,10 @@ class ShardPublisher:
         """Perform one effect.
 
         Args:
-            prefetch: keeps the reader thread busy. It is called periodically during a transaction,
-                and at least once before the commit.
+            prefetch: keeps the reader thread busy, and shows progress. It is called periodically
+                during recovery and during a transaction, and at least once before the commit.
         """
+        self._recovery.scanner.on_progress = partial(self._keep_searching, prefetch)
         match effect:
             case OpenPublisher():
                 return self._open(effect)
@@ -142,6 +137,11 @@ class ShardPublisher:
             case ConfirmFencing():
                 return self._recovery.confirm_cursor() or self._confirm_fencing(effect)
 
+    def _keep_searching(self, prefetch: Callable[[], None]) -> None:
+        prefetch()
+        if self._hurried:
+            raise UnavailableError("recovery was stopped", "the next start repeats it")
+
     def _unless_failed(self, outcome: Outcome[OutboundRecord]) -> Outcome[OutboundRecord]:
         """Return the outcome; after a failure, first clear the stale-read guard."""
         if isinstance(outcome, Failed):
@@ -151,7 +151,7 @@ class ShardPublisher:
     def _open(self, effect: OpenPublisher) -> Opened | Failed:
         """Open the producer, checking ownership before and after: a relay may freeze in between."""
         self._recovery.guard.clear()
-        if failure := self._not_held() or self.publisher.open(effect.batch_bytes):
+        if failure := self._not_held() or self._recovery.open(effect.batch_bytes):
             return failure
         return self._not_held() or Opened()
 
@@ -169,7 +169,7 @@ class ShardPublisher:
         recovered = self._recovery.recover()
         if isinstance(recovered, Failed):
             return recovered
-        cursor, self._transaction = recovered.cursor, recovered.transaction
+        cursor = recovered.cursor
         self._resumed, self._is_first = recovered.resumed, cursor is None
         # Cursor and parked entities are consistent: only the producer just opened can change them.
         ledger = self._parked.read()
@@ -190,12 +190,12 @@ class ShardPublisher:
         partition's own writer can test that. So shard 0 always starts first: once it has confirmed
         that it has no cursor, no shard has one.
         """
+        number = self._recovery.scope.shard.number
         deadline_ms = self._runtime.clock_ms() + _FIRST_SHARD_WAIT_MS
-        while (found := self._siblings.any()) is None and self._recovery.shard.number > 0:
+        while (found := self._siblings.any()) is None and number > 0:
             if self._hurried or self._runtime.clock_ms() >= deadline_ms:
                 raise UnavailableError(
-                    f"shard {self._recovery.shard.number} has no cursor, and waits for the first "
-                    "cursor of shard 0",
+                    f"shard {number} has no cursor, and waits for the first cursor of shard 0",
                     "if this lasts, see the log of the relay that runs shard 0",
                     code="kafka-unavailable",
                 )
@@ -205,19 +205,20 @@ class ShardPublisher:
     def _publish(
         self, effect: Publish[OutboundRecord], prefetch: Callable[[], None]
     ) -> Published | Failed:
+        writer = self._recovery.writer
         try:
             failure = self._recovery.ensure_no_open_transaction(effect.cursor.topics)
+            failure = failure or writer.begin()
         except BridgeError as e:
             return failed(e)
-        began_ms = self._runtime.clock_ms()
-        if failure := failure or self.publisher.begin():
+        if failure:
             return failure
-        begins, begun = transaction_header(self._transaction), set[tuple[str, int]]()
+        began_ms = self._runtime.clock_ms()
         steps = effect.batch.steps
         sent = 0
         for chunk in _chunks(steps, self._limits.chunk_rows):
             rows = [step.row for step in chunk if step.row is not None]
-            if failure := self.publisher.send(TransactionRecords(rows, begins, begun)):
+            if failure := writer.send_rows(rows):
                 return failure
             sent += len(chunk)
             prefetch()
@@ -225,29 +226,22 @@ class ShardPublisher:
             if late or self._hurried:
                 break
         heads = () if self._heads is None else self._heads.records.after(steps[:sent])
-        state = [
-            with_transaction_header(record, begins, begun)
-            for record in (*heads, *self._recovery.probes())
-        ]
-        if state and (failure := self.publisher.send(state)):
+        if failure := writer.send([*heads, *self._recovery.probes()]):
             return failure
         taken = rows_taken(steps[:sent])
         cursor = effect.cursor.moved(steps[sent - 1].position, taken, self._runtime.wall_ms())
         cursor = replace(cursor, last_events=last_events_after(effect.cursor, steps[:sent]))
         guard = self._recovery.guard
         guard.note({} if self._heads is None else self._heads.loaded_ends(), state=True)
-        headers = [begins] if self._resumed is None else [begins, resumed_header(self._resumed)]
-        if failure := self.publisher.commit(encode_cursor(cursor), headers, guard.check):
+        headers = [] if self._resumed is None else [resumed_header(self._resumed)]
+        try:
+            failure = writer.commit(cursor, headers)
+            failure = failure or (self._recovery.confirm() if self._is_first else None)
+        except BridgeError as e:
+            return Failed(Verdict.NEW_PRODUCER, e)
+        if failure:
             return failure
-        self._transaction = self._transaction.next
-        if self._is_first:
-            try:
-                failure = self._recovery.confirm()
-            except BridgeError as e:
-                return Failed(Verdict.NEW_PRODUCER, e)
-            if failure is not None:
-                return failure
-            self._is_first = False
+        self._is_first = False
         return Published(sent, cursor)
 
     def _confirm_fencing(self, effect: ConfirmFencing) -> Superseded | Failed:

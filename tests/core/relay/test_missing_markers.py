@@ -6,7 +6,6 @@ from bridge.core.relay.missing_markers import (
     InvisibleRecord,
     TransactionId,
     committed_but_invisible,
-    last_committed_cursor,
 )
 
 _LAST = TransactionId(7, 3)
@@ -44,23 +43,6 @@ def _tail(text: str) -> list[InvisibleRecord[str]]:
 )
 def test_committed_but_invisible_records(tail: str, committed: str) -> None:
     assert committed_but_invisible(_tail(tail), _LAST) == committed.split()
-
-
-@pytest.mark.parametrize(
-    ("cursors", "seen", "found"),
-    [
-        ("", {(7, 4)}, None),
-        ("7.4:a", set(), None),  # nothing is visible, so it counts as aborted
-        ("7.4:a", {(7, 3)}, None),
-        ("7.4:a", {(7, 4), (7, 1)}, ((7, 4), "a")),
-        ("7.4:a 7.5:b", {(7, 4)}, ((7, 4), "a")),
-        ("7.4:a 7.5:b", {(7, 4), (7, 5)}, ((7, 5), "b")),
-    ],
-)
-def test_a_cursor_counts_when_records_of_its_transaction_are_visible(
-    cursors: str, seen: set[tuple[int, int]], found: object
-) -> None:
-    assert last_committed_cursor(_tail(cursors), {TransactionId(*id_) for id_ in seen}) == found
 
 
 def test_transactions_are_numbered_by_producer() -> None:

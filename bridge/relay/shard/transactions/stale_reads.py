@@ -6,31 +6,33 @@ cannot acknowledge a write. So the offset of the producer's first record is the 
 end, and it is compared with the read before the commit.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.parked_codec import is_request
 from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import is_from_another_journal, transaction_of
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
+from bridge.kafka.produce.open_transactions import WrittenRecord
 from bridge.relay.shard.ports import PartitionTails
 
 __all__ = ["StaleReadGuard"]
 
-_MAX_GAP = 1_000
-"""Most offsets to read when separating the relay's records from markers and foreign ones."""
+_MAX_GAP = 10_000
+"""Most offsets between a read and the first write that are read while the transaction is open."""
 
 
 class StaleReadGuard:
     """Remembers the end offset of each read until a write to the partition confirms it.
 
     Args:
-        source: the journal's ``ce_source``. Relays of other journals may share its tag topics.
+        may_begin_own: identifies the first record of one of the shard's transactions.
     """
 
-    def __init__(self, tails: PartitionTails, source: str | None = None) -> None:
-        self._source = source
+    def __init__(
+        self, tails: PartitionTails, may_begin_own: Callable[[OutboundRecord], bool]
+    ) -> None:
+        self._may_begin_own = may_begin_own
         self._tails = tails
         self._ends: dict[PartitionId, int] = {}
         self._state: set[PartitionId] = set()
@@ -54,37 +56,41 @@ class StaleReadGuard:
         """Return whether the partition was read and has not been written to since."""
         return tp in self._ends
 
-    def check(self, first_offsets: Mapping[PartitionId, int]) -> Failed | None:
+    def check(
+        self, first_offsets: Mapping[PartitionId, int], *, thorough: bool = False
+    ) -> Failed | None:
         """Fail a transaction if a relay's record lies between a read and its first record there.
 
         Args:
             first_offsets: of the transaction's records, by partition; negative if not known.
+            thorough: transactions that have their marker matter too, however long the gap is.
         """
         for tp, offset in first_offsets.items():
             end = self._ends.pop(tp, offset)
             try:
-                if end != offset and (offset < 0 or self._was_missed(tp, end, offset)):
+                if end != offset and (offset < 0 or self._was_missed(tp, end, offset, thorough)):
                     return Failed(Verdict.NEW_PRODUCER, _stale(tp, end, offset))
             except BridgeError as e:
                 return Failed(Verdict.NEW_PRODUCER, e)
         return None
 
-    def _was_missed(self, tp: PartitionId, end: int, offset: int) -> bool:
-        span = (end, min(offset, end + _MAX_GAP))
-        records = [one.record for one in self._tails.read({tp: span}, committed=False)[tp]]
-        if tp not in self._state:
-            return any(map(self._begins_transaction, records))
-        return offset > span[1] or not all(map(_is_request, records))
+    def _was_missed(self, tp: PartitionId, end: int, offset: int, thorough: bool) -> bool:
+        is_state = tp in self._state
+        if offset - end > _MAX_GAP:
+            if is_state or thorough:
+                return True
+            # Other producers have written much. The commit would decide a hanging transaction, and
+            # none begins before the last stable offset.
+            found = self._tails.ends([tp]).get(tp)
+            end = max(end, found.stable if found else end)
 
-    def _begins_transaction(self, record: OutboundRecord) -> bool:
-        is_foreign = self._source is not None and is_from_another_journal(
-            record.headers, self._source
-        )
-        return not is_foreign and transaction_of(record.headers) is not None
+        def is_relays(one: WrittenRecord) -> bool:
+            record = one.record
+            if is_state:
+                return not is_request(record.key, record.value)
+            return self._may_begin_own(record)
 
-
-def _is_request(record: OutboundRecord) -> bool:
-    return is_request(record.key, record.value)
+        return bool(self._tails.read({tp: (end, offset)}, committed=False, keep=is_relays)[tp])
 
 
 def _stale(tp: PartitionId, end: int, offset: int) -> UnavailableError:

@@ -1,0 +1,1 @@
+"""Writes a shard's Kafka transactions, and recovers those that lack a transaction marker."""
