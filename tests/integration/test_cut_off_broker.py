@@ -66,6 +66,10 @@ class _Cluster:
         topics = self._admin().list_topics(timeout=60).topics.values()
         return {one.leader for topic in topics for one in topic.partitions.values()}
 
+    def coordinator(self, group):
+        admin = self._admin()
+        return admin.describe_consumer_groups([group])[group].result(60).coordinator.id
+
     def _admin(self):
         """Return a new client: an old one may keep querying the broker that is cut off."""
         return AdminClient({"bootstrap.servers": self.sound_servers, "log_level": 0})
@@ -86,7 +90,8 @@ def splittable_kafka(tmp_path):
 
 def _coordinator(name):
     """Return the node that coordinates a group or transactional id, by Java's `hashCode`."""
-    return reduce(lambda h, char: (31 * h + ord(char)) % 2**32, name, 0) % 2**31 % 3 + 1
+    unsigned = reduce(lambda h, char: (31 * h + ord(char)) % 2**32, name, 0)
+    return min(unsigned, 2**32 - unsigned) % 3 + 1  # the absolute value of the signed integer
 
 
 class _Journal(SqliteStage):
@@ -153,6 +158,8 @@ def test_publishing_resumes_while_the_broker_is_still_cut_off(splittable_kafka, 
         _wait_for_all(cluster, journals)
         standby = stack.enter_context(Relay(replace(handed_over.bridge, log=tmp_path / "standby")))
         wait_until(lambda: "has read the shard's cursor" in standby.printed(), 60, "the standby")
+        for group in (f"{journal.app}--orders--relay" for journal in journals):
+            assert cluster.coordinator(group) == _coordinator(group)
         cluster.link.cut()
         wait_until(leaders_have_moved, 60, "the leaders move")
         relays.pop().kill()
