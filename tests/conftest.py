@@ -9,10 +9,13 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing
 from functools import cache
 from typing import TYPE_CHECKING, TypeVar
+from unittest.mock import patch
 
 import hypothesis
 import pytest
 
+from tests.docs.guarantees import named_tests
+from tests.hostile.relays import QUICK_RELAY
 from tests.services import (
     KafkaBroker,
     KafkaFactory,
@@ -116,6 +119,14 @@ def _or_fail(resolve: Callable[[], T]) -> T:
         return resolve()
     except ServiceMissingError as error:
         pytest.fail(str(error), pytrace=False)
+
+
+@pytest.fixture(autouse=True)
+def _defaults_for_guarantees(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Give the relay its default settings in the tests that the testing page names."""
+    is_named = request.node.nodeid.partition("@")[0] in named_tests()  # "@" and xdist's group
+    with patch.dict(QUICK_RELAY, clear=is_named):
+        yield
 
 
 @pytest.fixture(autouse=True)

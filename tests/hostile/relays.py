@@ -21,7 +21,18 @@ from bridge.cli.entry_point import run
 from tests.hostile.launching import Process, launch
 from tests.waiting import wait_until
 
-__all__ = ["Bridge", "Ended", "KillPoint", "Relay", "draw_kill_point", "write_config"]
+__all__ = [
+    "QUICK_RELAY",
+    "Bridge",
+    "Ended",
+    "KillPoint",
+    "Relay",
+    "draw_kill_point",
+    "write_config",
+]
+
+QUICK_RELAY = {"batch_max_records": 500, "session_timeout_ms": 2000}
+"""More commits and quicker takeovers. It is empty while the test of a guarantee runs."""
 
 _LOG_TAIL = 4000
 _LONGEST_LIFE_S = 10.0
@@ -36,7 +47,7 @@ def write_config(
     partitions: int,
     more: Mapping[str, Mapping[str, Any]] | None = None,
 ) -> None:
-    """A configuration with one journal, `orders`; batches are small so that there are many.
+    """A configuration with one journal, `orders`, and the settings of `QUICK_RELAY`.
 
     Args:
         more: further keys of a section, by its name.
@@ -46,7 +57,7 @@ def write_config(
         "kafka": {"bootstrap_servers": bootstrap_servers},
         "journals": {"orders": dict(journal)},
         "topics": {"name": "{app}.{tag}", "partitions": partitions},
-        "relay": {"batch_max_records": 500, "session_timeout_ms": 2000},
+        "relay": dict(QUICK_RELAY),
     }
     for section, keys in (more or {}).items():
         config[section] = config.get(section, {}) | keys

@@ -17,7 +17,7 @@ from tests.integration.conftest import IMPATIENT, LONG_SESSIONS, StageFactory
 from tests.integration.load import Load
 from tests.integration.outage import RealOutage
 from tests.integration.quotas import lift_limit, limit_producers
-from tests.integration.stage import DEFAULTS, Stage, rows
+from tests.integration.stage import Stage, rows
 from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 from tests.waiting import wait_until
 
@@ -67,7 +67,7 @@ def _expect_all(stage: Stage, relay: Relay) -> None:
 @pytest.fixture
 def spread(cluster: KafkaBroker, make_stage: StageFactory) -> Stage:
     """A stage with default settings; each broker leads one partition of its topic."""
-    return make_stage(servers=cluster.bootstrap_servers, partitions=len(_NODES), more=DEFAULTS)
+    return make_stage(servers=cluster.bootstrap_servers, partitions=len(_NODES))
 
 
 def _wait_until_replaced(cluster: KafkaBroker, node: int) -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from tests.hostile.relays import Relay
 from tests.integration.load import Load
-from tests.integration.stage import DEFAULTS, Stage
+from tests.integration.stage import Stage
 from tests.services import KafkaBroker, PostgresFactory, PostgresServer
 from tests.waiting import wait_until
 
@@ -33,7 +33,7 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
     tmp_path: Path,
 ) -> None:
     server = private_postgres(settings)
-    stage = Stage(tmp_path, server.create_database(), kafka.bootstrap_servers, app, more=DEFAULTS)
+    stage = Stage(tmp_path, server.create_database(), kafka.bootstrap_servers, app)
     with stage.relay() as relay:
         with Load(stage.url, asynchronous=bool(settings)) as load:
             for _ in range(kills):

@@ -14,7 +14,7 @@ from bridge.relay.factory import assemble_relay
 from bridge.relay.shard.transactions import writer
 from tests.hostile.checker import check
 from tests.integration.administration import Administrator
-from tests.integration.stage import DEFAULTS, rows
+from tests.integration.stage import rows
 from tests.services import resolve_kafka
 from tests.waiting import wait_until
 
@@ -35,7 +35,7 @@ def three_brokers():
 def stage(three_brokers, make_stage):
     three_brokers.start()
     Administrator(three_brokers.bootstrap_servers).wait_until_in_sync()
-    return make_stage(servers=three_brokers.bootstrap_servers, more=DEFAULTS)
+    return make_stage(servers=three_brokers.bootstrap_servers)
 
 
 @pytest.fixture

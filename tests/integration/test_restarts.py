@@ -11,7 +11,7 @@ import pytest
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
 from tests.integration.proxy import Api, Proxy, kill_after_commits
-from tests.integration.stage import DEFAULTS, Stage, rows
+from tests.integration.stage import Stage, rows
 from tests.services.ports import reserve_port
 from tests.waiting import wait_until
 
@@ -43,7 +43,7 @@ def test_a_relay_killed_after_its_commit_publishes_nothing_twice(
     make_stage: Callable[..., Stage],
 ) -> None:
     """The broker has committed the events, and the relay dies without having heard of it."""
-    stage = make_stage(more=DEFAULTS)
+    stage = make_stage()
     committed, later = rows("a", 20), rows("a", 5, start=21)
     stage.append(committed)
     reader, withheld = TopicReader(stage.servers, f"{stage.app}."), []
