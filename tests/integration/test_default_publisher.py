@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from bridge.config.security import KafkaSecurity
 from bridge.kafka.acl.probe import denied_acls
+from bridge.kafka.acl.required import Acl, Resource
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import oauth_tokens
@@ -94,17 +95,23 @@ def endpoint():
     oauth_tokens._shared_oidc_tokens.cache_clear()
 
 
-def _empty_crl(ca):
+def _revocation_properties(ca, folder):
+    """Return an empty CRL, and the CA's certificate without the key usage that forbids one."""
     now, day = datetime.datetime.now(datetime.UTC), datetime.timedelta(days=1)
+    pem, key = serialization.Encoding.PEM, ca.key.public_key()
     crl = x509.CertificateRevocationListBuilder(ca.subject, now - day, now + day)
-    return crl.sign(ca.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+    certificate = x509.CertificateBuilder(ca.subject, ca.subject, key, 1, now - day, now + day)
+    certificate = certificate.add_extension(x509.BasicConstraints(True, None), True)
+    paths = {name: folder / f"{name}.pem" for name in ("ssl.crl.location", "ssl.ca.location")}
+    for path, builder in zip(paths.values(), (crl, certificate), strict=True):
+        path.write_bytes(builder.sign(ca.key, hashes.SHA256()).public_bytes(pem))
+    return {name: str(path) for name, path in paths.items()}
 
 
 @pytest.fixture
 def cases(secured_kafka, tmp_path):
     """Configurations that librdkafka publishes with, by name: (bootstrap servers, properties)."""
     ways = connections(secured_kafka, tmp_path)
-    (tmp_path / "crl.pem").write_bytes(_empty_crl(secured_kafka.ca))
     plain, closed = secured_kafka.address("PLAINTEXT"), reserve_port()
 
     def beside(way, more, without=()):
@@ -123,7 +130,7 @@ def cases(secured_kafka, tmp_path):
         "closed ports": (f"[::1]:{closed.number}, 127.0.0.1:{closed.number}, {plain}", {}),
         "host in upper case": (ways["TLS"][0].upper(), ways["TLS"][1]),
         "ciphers": beside("TLS", {"ssl.cipher.suites": "ECDHE+AESGCM"}),
-        "CRL": beside("TLS", {"ssl.crl.location": str(tmp_path / "crl.pem")}),
+        "CRL": beside("TLS", _revocation_properties(secured_kafka.ca, tmp_path)),
         "short false": beside("unverified", {"enable.ssl.certificate.verification": "F"}),
         "NONE": beside("any host", {"ssl.endpoint.identification.algorithm": "NONE"}),
         "leading spaces": beside(
@@ -195,7 +202,7 @@ def test_a_host_name_may_end_in_a_dot(secured_kafka, tmp_path, cursors, monkeypa
     assert certificate_error(servers, settings.security) is None
     published = publish_once.publish("auto", cursors, "dot", servers, settings.properties)
     assert published == ["BulkPublisher", None]
-    assert denied_acls(settings, [], "none") == []
+    assert denied_acls(settings, [Acl(Resource("topic", cursors), "Read")], "none") == []
     connect_aiokafka(settings)
 
 

@@ -26,6 +26,7 @@ COORDINATOR = -1
 """The number of a broker's connection for transaction requests, which no quota on records mutes."""
 
 _CONNECT_S = 5.0
+_ADDRESS_S = 2.0
 _RESPONSE_MS = 60_000
 """Beyond the deadline of every caller."""
 
@@ -40,8 +41,8 @@ _RECONNECT = Backoff(first_ms=50, max_ms=1_000)
 _SESSION_SHARE = 0.8
 """A broker cuts a connection whose SASL session has expired, so it is replaced before that."""
 
-_NEXT_ADDRESS_S = 0.25
-"""How long to wait for a first connection before another address or broker is tried as well."""
+_NEXT_BOOTSTRAP_S = 0.25
+"""How long to wait for a first connection before another broker is queried as well."""
 
 _NEXT_BROKER_S = 1.0
 """The same if a broker is connected already. It must not win just because it needs no login."""
@@ -84,12 +85,25 @@ class RotatingLoop(asyncio.SelectorEventLoop):
         self._lookups[host, port] += 1
         return rotated(await super().getaddrinfo(host, port, **options), turn)
 
+    async def sock_connect(self, sock: socket.socket, address: Any) -> None:
+        """Leave time for the next address. asyncio's parallel attempts leak when cancelled."""
+        async with asyncio.timeout(_ADDRESS_S):
+            await super().sock_connect(sock, address)
+
     async def create_connection(self, *arguments: Any, **options: Any) -> Any:
-        options["happy_eyeballs_delay"] = _NEXT_ADDRESS_S
         transport, protocol = await super().create_connection(*arguments, **options)
         if not transport.is_closing():
             _keep_alive(transport.get_extra_info("socket"))
         return transport, protocol
+
+    def close(self) -> None:
+        """Also close the sockets that asyncio forgets if a TLS handshake is cancelled early."""
+        if not self.is_closed():
+            for transport in list(getattr(self, "_transports", {}).values()):
+                if not transport.is_closing():
+                    transport.abort()
+            self.run_until_complete(asyncio.sleep(0))
+        super().close()
 
 
 def _keep_alive(connection: socket.socket) -> None:
@@ -187,7 +201,7 @@ class Connections:
         """
         left, running = list(addresses), set[asyncio.Task[Any]]()
         is_connected = any(one.is_usable for one in self._open.values())
-        patience_s = _NEXT_BROKER_S if is_connected else _NEXT_ADDRESS_S
+        patience_s = _NEXT_BROKER_S if is_connected else _NEXT_BOOTSTRAP_S
         try:
             while True:
                 if left:

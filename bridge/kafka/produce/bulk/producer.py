@@ -76,8 +76,9 @@ about 1 MB, as Azure Event Hubs does, and then just closes the connection."""
 _PARTITION_BYTES = 14
 """The most that a partition adds to a request, besides its batch and its topic's name."""
 
-_REQUESTS_PER_BROKER = 4
-"""A broker serves a connection's requests in turn, so each of these has its own connection."""
+_REQUESTS_PER_BROKER = 16
+"""Enough to send 8 MB at once. A broker serves a connection's requests in turn, so each has its own
+connection, which is opened when it is first needed."""
 
 _MIN_PAUSE_S, _MAX_PAUSE_S = 0.001, 0.1
 

@@ -117,12 +117,12 @@ def test_connections_to_a_broker_that_is_down_back_off(publisher_at):
 
 
 def test_requests_fit_a_broker_that_limits_them_to_a_megabyte(subject, proxies, publisher_at):
-    proxy, topic = proxies[0], subject.topic(partitions=12)
+    proxy, topic = proxies[0], subject.topic(partitions=18)
     proxy.max_request_bytes = 1_000_000
     values = [b"%d" % n * 400_000 for n in range(3)]
-    records = [OutboundRecord(topic, p, b"", value, 1, []) for p in range(12) for value in values]
+    records = [OutboundRecord(topic, p, b"", value, 1, []) for p in range(18) for value in values]
     assert _publish(publisher_at(proxy.address), records) is None
-    assert [seen.value for seen in subject.committed(topic)] == 12 * values
+    assert [seen.value for seen in subject.committed(topic)] == 18 * values
 
 
 def test_the_requests_of_a_large_transaction_do_not_wait_for_each_other(
