@@ -14,6 +14,7 @@ from bridge.kafka.client.errors import to_bridge_error
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume import ranges
 from bridge.kafka.consume.tail import read_partition, tail
+from bridge.kafka.produce import open_transactions
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.state.state_partition import StatePartition
 from bridge.ops.audit.topics import read_records
@@ -79,6 +80,7 @@ class _ScriptedConsumer:
 def consumer(monkeypatch: pytest.MonkeyPatch) -> _ScriptedConsumer:
     scripted = _ScriptedConsumer()
     monkeypatch.setattr(ranges, "create_client", scripted.created)
+    monkeypatch.setattr(open_transactions, "_SILENCE_LIMIT_S", 30.0)  # three polls, as the others
     monkeypatch.setattr(admin_calls, "in_background", scripted.diagnosed)
     monkeypatch.setattr(deadline, "time", SimpleNamespace(monotonic=lambda: scripted.now_s))
     return scripted

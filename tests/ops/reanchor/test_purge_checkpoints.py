@@ -48,7 +48,7 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
     """Replace all calls to the brokers, and return the list of committed cursors."""
     committed: list[Cursor] = []
 
-    def commit(*arguments: object) -> None:
+    def commit(*arguments: object, **_: bool) -> None:
         change: CursorUpdate = arguments[4]  # type: ignore[assignment]
         committed.append(change(committed[-1] if committed else cursor))
 
