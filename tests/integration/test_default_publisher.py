@@ -275,7 +275,7 @@ def proxy(secured_kafka):
 def test_an_idle_relay_opens_no_connection_and_requests_no_token(
     secured_kafka, proxy, endpoint, tmp_path, app, role
 ):
-    """A whole round of its periodic checks must pass without either.
+    """Two whole rounds of its periodic checks must pass without either.
 
     The first rounds belong to the start: a check creates its client when it first has to read.
     """
@@ -299,9 +299,9 @@ def test_an_idle_relay_opens_no_connection_and_requests_no_token(
         if role == "standby":
             relay = stack.enter_context(Relay(watched))
             wait_until(lambda: '"warm"' in relay.printed(), 60, "a warm standby")
-        counts = [after_a_round(), after_a_round()]
-        while counts[-1] != counts[-2]:
-            assert len(counts) < 4, counts
+        counts = [after_a_round() for _ in range(3)]
+        while counts[-1] != counts[-3]:
+            assert len(counts) < 5, counts
             counts.append(after_a_round())
         assert all(counts[-1].values())
         relay.check_alive()

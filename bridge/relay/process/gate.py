@@ -250,7 +250,8 @@ class RelayGate(PauseGate):
         return None
 
     def _check_in_pause(self) -> None:
-        self._check(database=not self.verified, installation=not self.verified)
+        *_, brokers = self._kept_clients()
+        self._check(database=not self.verified, installation=not self.verified, brokers=brokers)
 
     def _admit(self) -> None:
         self.require_unpaused()
@@ -291,14 +292,19 @@ class RelayGate(PauseGate):
 
     def _check_standby(self) -> None:
         """Check only if the coordinator lists this relay as a standby, and not as still joining."""
-        config, self.stands_by = self._config(), False
-        if (clients := self._clients) is None or clients[0] is not config:
-            clients = self._clients = config, relay_group(config, self._journal), brokers_of(config)
-        _, group, brokers = clients
+        self.stands_by = False
+        config, group, brokers = self._kept_clients()
         for member in group.members() or ():
             if member.owner == self._owner and all(s >= config.relay.shards for s in member.shards):
                 self.stands_by = True
                 self._check(database=True, brokers=brokers)
+
+    def _kept_clients(self) -> tuple[Config, GroupInspector, Brokers]:
+        """Return the clients of periodic checks; a new configuration may hold new credentials."""
+        config = self._config()
+        if (clients := self._clients) is None or clients[0] is not config:
+            clients = self._clients = config, relay_group(config, self._journal), brokers_of(config)
+        return clients
 
     def _check(
         self, *, database: bool, installation: bool = False, brokers: Brokers | None = None
