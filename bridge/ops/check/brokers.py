@@ -12,9 +12,9 @@ from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.settings import TRANSACTION_TIMEOUT_MS
 from bridge.kafka.factory import kafka_settings, topic_names
 from bridge.kafka.produce.choice import choose_publisher, librdkafka_reason
-from bridge.ops.check.result import CheckResult, catch_errors
+from bridge.ops.check.result import CheckResult
 
-__all__ = ["ABOUT", "broker_problems", "check_acls", "check_brokers"]
+__all__ = ["ABOUT", "broker_problems", "check_acls", "check_brokers", "check_publisher"]
 
 ABOUT = "kafka"
 
@@ -82,7 +82,7 @@ def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckR
         yield CheckResult("error", ABOUT, what, "raise it")
 
 
-def _check_publisher(config: Config, journal: str) -> Iterator[CheckResult]:
+def check_publisher(config: Config, journal: str) -> Iterator[CheckResult]:
     """Connect the publisher that the relay will choose, as a standby does: it fences no relay."""
     settings, wanted = kafka_settings(config), config.kafka.publisher
     kind, reason = choose_publisher(wanted, settings)
@@ -101,17 +101,11 @@ def check_acls(
 ) -> Iterator[CheckResult]:
     """Yield an error for each ACL that the relay lacks, and a warning for those it can run without.
 
-    First the relay's publisher connects; its failure is the only result then.
-
     Args:
         tag_topics: the topics of the tags found in the journal.
         existing: the topics that the principal can see.
     """
     about = f"journal {journal}"
-    connected = list(catch_errors(about, _check_publisher(config, journal)))
-    yield from connected
-    if any(check.level == "error" for check in connected):
-        return
     tests = dict(_tests(config, journal, tag_topics, existing))
     try:
         denied = denied_acls(kafka_settings(config), tests, f"{config.app}--{journal}--0")

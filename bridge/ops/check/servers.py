@@ -24,7 +24,7 @@ from bridge.kafka.admin.topics import (
 from bridge.kafka.factory import kafka_topics, routing_of, topic_names
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.check import brokers as broker_checks
-from bridge.ops.check.brokers import check_acls
+from bridge.ops.check.brokers import check_acls, check_publisher
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
 from bridge.ops.check.schemas import check_registry
@@ -102,6 +102,7 @@ class _JournalTopics:
         with closing(open_journal_health(self._config, self._name, self._topics)) as health:
             tags = health.tags(TAG_ROWS, 10 * self._config.topics.max_topics)
             tag_topics = set(self._names.of_tags(tuple(tags)))
+            yield from check_publisher(self._config, self._name)
             acls = list(check_acls(self._config, self._name, tag_topics, self._topics.existing()))
             yield from acls
             if any(check.level == "error" for check in acls):
