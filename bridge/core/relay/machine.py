@@ -530,6 +530,8 @@ class RelayMachine(Generic[R]):
     # --- failures --------------------------------------------------------------------------
 
     def _failed(self, effect: Effect[R], outcome: Failed, now_ms: float) -> None:
+        if self._deadline_ms is not None and self._extends_start(outcome.error):
+            self._deadline_ms = now_ms + self._settings.start_limit_ms
         self.stats.failures += 1
         self.stats.last_error = outcome.error
         late = self._deadline_ms is not None and now_ms >= self._deadline_ms
@@ -556,6 +558,16 @@ class RelayMachine(Generic[R]):
             self._restart(PhaseEvent.JOURNAL_FAILED)
         elif isinstance(effect, OpenPublisher | Publish) or outcome.verdict is Verdict.NEW_PRODUCER:
             self._restart(PhaseEvent.PRODUCER_FAILED)
+
+    def _extends_start(self, error: BridgeError) -> bool:
+        """Return whether the brokers work, and recovery waits for a transaction or has ended one.
+
+        A run that is to end does not wait for the same one for ever.
+        """
+        before = self.stats.last_error
+        is_new = before is None or before.what != error.what
+        waits = is_new or not self._settings.until_caught_up
+        return error.code == "kafka-open-transaction" and waits
 
     def _pause(self, now_ms: float) -> None:
         self._failures += 1

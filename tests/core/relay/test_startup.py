@@ -116,6 +116,38 @@ def test_a_server_unreachable_at_the_start_stops_the_relay_after_the_limit() -> 
     assert harness.stopped().error is failure.error
 
 
+def _open_transaction(what: str) -> Failed:
+    return Failed(Verdict.NEW_PRODUCER, UnavailableError(what, code="kafka-open-transaction"))
+
+
+@pytest.mark.parametrize("until_caught_up", [False, True])
+def test_the_limit_does_not_end_a_start_between_an_abort_and_the_rewriting(until_caught_up) -> None:
+    harness = Harness(start_limit_ms=1_000, until_caught_up=until_caught_up)
+    for what in ("hidden by another producer's", "aborted"):
+        harness.do(OpenPublisher, Opened())
+        harness.now += 10_000
+        harness.do(ReadCursor, _open_transaction(what))
+        harness.rest()
+    harness.start()
+
+
+@pytest.mark.parametrize("until_caught_up", [False, True])
+def test_only_a_run_that_is_to_end_gives_up_on_an_open_transaction(until_caught_up) -> None:
+    harness = Harness(start_limit_ms=1_000, until_caught_up=until_caught_up)
+    failure = _open_transaction("hidden by another producer's")
+    harness.do(OpenPublisher, Opened())
+    harness.do(ReadCursor, failure)
+    harness.rest()
+    harness.now += 10_000
+    harness.do(OpenPublisher, Opened())
+    harness.do(ReadCursor, failure)
+    if until_caught_up:
+        assert harness.stopped().error is failure.error
+    else:
+        harness.rest()
+        harness.start()
+
+
 def test_after_the_first_success_no_limit_ends_the_relay() -> None:
     harness = Harness(start_limit_ms=1_000).start()
     harness.now += 10_000

@@ -358,8 +358,8 @@ def _why_not_ready(unsettled: Unsettled, doubted: Sequence[PartitionId]) -> Fail
         return _next_producer(
             f"Kafka had left a transaction open in {len(unsettled.hanging)} partitions, "
             f"{topic}[{partition}] among them; it was aborted",
-            "nothing is lost; if this repeats, another producer's "
-            "transaction is open there: `kafka-transactions.sh find-hanging` names it",
+            "nothing is lost: the shard's next producer or start writes its committed records "
+            "again. If this repeats, run `kafka-transactions.sh find-hanging`",
         )
     for (topic, partition), offset in unsettled.hidden.items():
         return _next_producer(
