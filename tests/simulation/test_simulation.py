@@ -85,11 +85,11 @@ _ONCE_FAILED = {
 
 _FIRST_SEEDS = {
     "commits-during-a-reset": 10,
-    "cursor-kept-across-producers": 96,
+    "cursor-kept-across-producers": 15,
     "cursor-read-up-to-stable-offset": 12,
     "cut-transaction-not-put-back": 29,
-    "ids-given-up-without-second-read": 413,
-    "late-events-forgotten": 52,
+    "ids-given-up-without-second-read": 34,
+    "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
     "log-position-not-advanced": 93,
     "lossy-failover-taken-for-a-switch-over": 26,
