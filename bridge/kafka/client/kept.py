@@ -36,8 +36,8 @@ class ClientSlot:
     @contextmanager
     def taken(self) -> Iterator["ClientSlot"]:
         """Provide this slot, or a temporary empty one if another thread needs it for long."""
-        patience_s = max(0.0, self._taken_s + _SHORT_USE_S - time.monotonic())
-        if not self._lock.acquire(timeout=patience_s):
+        wait_s = max(0.0, self._taken_s + _SHORT_USE_S - time.monotonic())
+        if not self._lock.acquire(timeout=wait_s):
             yield ClientSlot()
             return
         self._taken_s = time.monotonic()

@@ -201,13 +201,13 @@ class Connections:
         """
         left, running = list(addresses), set[asyncio.Task[Any]]()
         is_connected = any(one.is_usable for one in self._open.values())
-        patience_s = _NEXT_BROKER_S if is_connected else _NEXT_BOOTSTRAP_S
+        wait_s = _NEXT_BROKER_S if is_connected else _NEXT_BOOTSTRAP_S
         try:
             while True:
                 if left:
                     running.add(asyncio.create_task(self.send(left.pop(0), request)))
                 done, _ = await asyncio.wait(
-                    running, timeout=patience_s, return_when=asyncio.FIRST_COMPLETED
+                    running, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED
                 )
                 for task in done:
                     running.remove(task)

@@ -97,7 +97,7 @@ class TransactionRecovery:
         # What one attempt has learned for the next:
         self._batch_bytes: int | None = None
         self._aborted_from: dict[PartitionId, int] = {}
-        self._surely_absent: set[tuple[PartitionId, ManifestEntry]] = set()
+        self._confirmed_absent: set[tuple[PartitionId, ManifestEntry]] = set()
 
     def open(self, batch_bytes: int) -> Failed | None:
         """Create a producer, which fences all earlier ones."""
@@ -149,7 +149,7 @@ class TransactionRecovery:
         if (lost or hidden_cursor) and (failure := self._restore(last, lost)):
             return failure
         self._aborted_from.clear()
-        self._surely_absent.clear()
+        self._confirmed_absent.clear()
         cursor = last.cursor if hidden_cursor else visible
         # `visible` and `last` come from two reads, and a deposed leader may have answered either.
         resumed = last.transaction if cursor == last.cursor else None
@@ -279,7 +279,7 @@ class TransactionRecovery:
         if (self._batch_bytes or self._opened_bytes) >= self._opened_bytes:
             return None
         return _next_producer(
-            f"records that lack their transaction marker need batches of at most "
+            "records that lack their transaction marker need batches of at most "
             f"{self._batch_bytes} bytes",
             "nothing is lost; the shard's next producer writes them again",
         )
@@ -298,18 +298,18 @@ class TransactionRecovery:
             copies: the committed records. Compaction removes aborted records at any time, except
                 from the newest segment, so those of state topics are aborted with a copy there.
         """
-        doubted = set((absent or {}).items()) - self._surely_absent
+        unconfirmed = set((absent or {}).items()) - self._confirmed_absent
         records = []
-        for tp in sorted({*unsettled.hanging, *(tp for tp, _ in doubted)}):
+        for tp in sorted({*unsettled.hanging, *(tp for tp, _ in unconfirmed)}):
             kept = (copies or {}).get(tp, []) if self.scope.is_compacted(tp[0]) else []
             records += [r._replace(timestamp_ms=SEND_TIME) for r in kept] or [self._abort_only(tp)]
         if records:
             self._aborted_from = unsettled.hanging | self._aborted_from
-            check = partial(self.guard.check, thorough=True) if doubted else None
+            check = partial(self.guard.check, thorough=True) if unconfirmed else None
             if failure := self._publisher.abort_with(records, check):
                 return failure
-            self._surely_absent |= doubted
-        return _why_not_ready(unsettled, [tp for tp, _ in doubted])
+            self._confirmed_absent |= unconfirmed
+        return _why_not_ready(unsettled, [tp for tp, _ in unconfirmed])
 
     def _abort_only(self, tp: PartitionId) -> OutboundRecord:
         headers = [transaction_header(ABORT_ONLY_ID), ("ce_source", self.scope.source)]
@@ -353,7 +353,7 @@ def _last_committed(tail: CursorTail, finder: LostRecordFinder) -> WrittenCursor
     return next(filter(finder.is_visible, later), last)
 
 
-def _why_not_ready(unsettled: Unsettled, doubted: Sequence[PartitionId]) -> Failed | None:
+def _why_not_ready(unsettled: Unsettled, unconfirmed: Sequence[PartitionId]) -> Failed | None:
     for topic, partition in unsettled.hanging:
         return _next_producer(
             f"Kafka had left a transaction open in {len(unsettled.hanging)} partitions, "
@@ -367,7 +367,7 @@ def _why_not_ready(unsettled: Unsettled, doubted: Sequence[PartitionId]) -> Fail
             f"{topic}[{partition}] hides the outcome of the shard's last transactions",
             "the shard starts when it has ended; `kafka-transactions.sh find-hanging` names it",
         )
-    for topic, partition in doubted:
+    for topic, partition in unconfirmed:
         return _next_producer(
             f"Kafka: {topic}[{partition}] lacks the records of the shard's last transaction; "
             "an aborted record has confirmed the end of that partition",
