@@ -13,6 +13,7 @@ from bridge.envelope.records import OutboundRecord
 
 __all__ = [
     "ABORT_ONLY_ID",
+    "LATER_WITNESS_HEADER",
     "TransactionRecords",
     "fingerprint",
     "resumed_header",
@@ -25,6 +26,9 @@ __all__ = [
 
 _VALUE = re.compile(r"(\d{1,30})\.(\d{1,30})", re.ASCII)
 _RESUMED_HEADER = "bridge_resumed"
+
+LATER_WITNESS_HEADER = "bridge_later_witness"
+"""On a cursor that recovery has written again: the witness of an aborted cursor that followed."""
 
 ABORT_ONLY_ID = TransactionId(0, 0)
 """Marks records that are written only to be aborted; no producer has this number."""

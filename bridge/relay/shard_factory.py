@@ -2,6 +2,7 @@
 
 from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import partial
 
 from bridge.config import Config, Journal
 from bridge.core.model.cursor import Resharding, TopicIdentity
@@ -53,6 +54,7 @@ from bridge.relay.shard.runtime import Inbox, Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
+from bridge.relay.shard.transactions.written_cursors import later_witness_of
 
 __all__ = [
     "BATCH_BYTES",
@@ -306,6 +308,7 @@ class KafkaShardFactory:
             KafkaSiblings(settings, self._cursor_topic, shard, self._shards),
             parked_store(self._config, self._journal, shard, settings),
             copies,
+            partial(later_witness_of, KafkaTails(settings), self._cursor_topic),
         )
 
     def _wrapped(self, journal: JournalReader) -> JournalReader:

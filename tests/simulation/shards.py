@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
@@ -33,6 +34,7 @@ from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
+from bridge.relay.shard.transactions.written_cursors import later_witness_of
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
 from tests.simulation.generic_link import GenericLink
 from tests.simulation.membership import SimMembership
@@ -118,7 +120,10 @@ class SimShards:
                 heads=None if heads is None else heads.identity,
             ),
             StateReaders(
-                siblings, parked, MemoryEventCopies(self.link, letters) if copies else None
+                siblings,
+                parked,
+                MemoryEventCopies(self.link, letters) if copies else None,
+                partial(later_witness_of, MemoryTails(self.link), CURSORS),
             ),
             Shard(shard, self.shards),
             HangingTransactionDetector(

@@ -76,6 +76,10 @@ _ONCE_FAILED = {
         _alone(7107),
         {"switch_over", "lost_marks", "unmarked"},
     ),
+    "a new shard took a sibling's cursor without a marker for a restore": (
+        Plan.of_seed(7338),
+        {"lost_marks", "unmarked"},
+    ),
     "the oracle took a commit under way at a second failover for one on the new primary": (
         _alone(944),
         {"failover_refused"},

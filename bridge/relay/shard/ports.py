@@ -3,7 +3,7 @@
 Unless a method returns `Failed`, it reports failures by raising `BridgeError`.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -128,11 +128,13 @@ class StateReaders:
 
     Attributes:
         copies: None if parked events are read from the journal.
+        later_witness_of: returns the witness of an aborted cursor that continues a sibling's.
     """
 
     siblings: SiblingCursors
     parked: ParkedStore
     copies: EventCopies | None = None
+    later_witness_of: Callable[[Cursor], str | None] = lambda _: None
 
 
 class Purger(Protocol):

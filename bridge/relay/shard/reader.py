@@ -112,6 +112,7 @@ class ShardReader:
         self._schema_ids = output.schema_ids
         self._parked = state.parked
         self._siblings = state.siblings
+        self._later_witness_of = state.later_witness_of
         self._copies = state.copies
         self._shard = shard
         self._hanging = hanging
@@ -182,10 +183,24 @@ class ShardReader:
                 self._journal.attach(sibling)
                 return
             except OperatorError:
+                if self._accepts_later_witness(sibling):
+                    return
                 # Its relay may have renewed its witness twice since its cursor was read.
                 before, sibling = sibling, self._siblings.any()
                 if sibling is None or sibling.identity == before.identity:
                     raise
+
+    def _accepts_later_witness(self, sibling: Cursor) -> bool:
+        """A later cursor that lacked its marker may have replaced the sibling's witness."""
+        if (witness := self._later_witness_of(sibling)) is None:
+            return False
+        try:
+            self._journal.attach(
+                replace(sibling, identity=replace(sibling.identity, witness=witness))
+            )
+        except OperatorError:
+            return False
+        return True
 
     def _check_topics(self, effect: CheckTopics) -> TopicsMatch | TopicsPending | Failed:
         if effect.may_defer:

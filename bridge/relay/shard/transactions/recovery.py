@@ -18,7 +18,12 @@ from bridge.core.relay.manifest import Manifest, ManifestEntry, ManifestTracker
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.parked_codec import request_key
 from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts
-from bridge.envelope.transactions import ABORT_ONLY_ID, transaction_header, without_transaction
+from bridge.envelope.transactions import (
+    ABORT_ONLY_ID,
+    LATER_WITNESS_HEADER,
+    transaction_header,
+    without_transaction,
+)
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
@@ -146,14 +151,15 @@ class TransactionRecovery:
         if last is None:
             return RecoveredState(visible)
         self._report_absent(absent, last)
-        if (lost or hidden_cursor) and (failure := self._restore(last, lost)):
+        witness = tail.later_witness(last.transaction)
+        if (lost or hidden_cursor) and (failure := self._restore(last, lost, witness)):
             return failure
         self._aborted_from.clear()
         self._confirmed_absent.clear()
         cursor = last.cursor if hidden_cursor else visible
         # `visible` and `last` come from two reads, and a deposed leader may have answered either.
         resumed = last.transaction if cursor == last.cursor else None
-        return RecoveredState(cursor, tail.later_witness(last.transaction), resumed)
+        return RecoveredState(cursor, witness, resumed)
 
     def probes(self) -> list[OutboundRecord]:
         """Return a no-op record for the parked topic if its last read is still unconfirmed.
@@ -325,8 +331,11 @@ class TransactionRecovery:
                     hint="`bridge verify` lists the events; `bridge cursors reanchor` adds them",
                 )  # fmt: skip
 
-    def _restore(self, last: WrittenCursor, lost: LostRecords) -> Failed | None:
-        """Commit the cursor again, with the lost records."""
+    def _restore(
+        self, last: WrittenCursor, lost: LostRecords, later_witness: str | None
+    ) -> Failed | None:
+        """Commit the cursor again, with the lost records. It hides the aborted cursors."""
+        headers = [] if later_witness is None else [(LATER_WITNESS_HEADER, later_witness)]
         _log.warning("restored", records=sum(map(len, lost.values())), partitions=len(lost))
         writer, manifest = self.writer, last.manifest
         # Only a manifest can tell the next producer which partitions are left.
@@ -335,7 +344,7 @@ class TransactionRecovery:
             left = {tp: entry for tp, entry in left.items() if tp not in part}
             records = [without_transaction(record) for some in part.values() for record in some]
             if failure := (
-                writer.begin() or writer.send(records) or writer.commit(last.cursor, carried=left)
+                writer.begin() or writer.send(records) or writer.commit(last.cursor, headers, left)
             ):
                 return failure
         return None

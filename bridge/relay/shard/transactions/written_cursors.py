@@ -8,11 +8,12 @@ from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.manifest_codec import manifest_of
 from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import resumed_header, transaction_of
+from bridge.envelope.transactions import LATER_WITNESS_HEADER, resumed_header, transaction_of
 from bridge.kafka.client.offsets import PartitionId
+from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.transactions.scans import PartitionScanner
 
-__all__ = ["CursorTail", "WrittenCursor", "read_cursor_tail"]
+__all__ = ["CursorTail", "WrittenCursor", "later_witness_of", "read_cursor_tail"]
 
 
 class WrittenCursor(NamedTuple):
@@ -54,8 +55,9 @@ class CursorTail(NamedTuple):
         """
         for record, cursor, id_, _ in reversed(self.invisible):
             if last < id_ < last.successor or resumed_header(last) in record.headers:
-                return cursor.identity.witness
-        return None
+                return _noted_witness(record) or cursor.identity.witness
+        records = (one.record for one in self.written if one.transaction == last)
+        return next(map(_noted_witness, records), None)
 
 
 def read_cursor_tail(scanner: PartitionScanner, tp: PartitionId) -> CursorTail:
@@ -74,10 +76,25 @@ def read_cursor_tail(scanner: PartitionScanner, tp: PartitionId) -> CursorTail:
     return CursorTail(last.cursor if last else _decoded(seen.record), last, invisible)
 
 
+def later_witness_of(tails: PartitionTails, topic: str, cursor: Cursor) -> str | None:
+    """Return `CursorTail.later_witness` for another shard, if `cursor` is its last visible one."""
+    scanner, tp = PartitionScanner(tails), (topic, cursor.shard)
+    scanner.ends.update(tails.ends([tp]))
+    tail = read_cursor_tail(scanner, tp)
+    if tail.last is None or tail.last.cursor != cursor:
+        return None
+    return tail.later_witness(tail.last.transaction)
+
+
 def _written(record: OutboundRecord) -> WrittenCursor | None:
     if record.value is None or (id_ := transaction_of(record.headers)) is None:
         return None
     return WrittenCursor(record, _decoded(record), id_, manifest_of(record.headers, id_.producer))
+
+
+def _noted_witness(record: OutboundRecord) -> str | None:
+    value = dict(record.headers).get(LATER_WITNESS_HEADER)
+    return value if isinstance(value, str) else None
 
 
 def _decoded(record: OutboundRecord) -> Cursor:

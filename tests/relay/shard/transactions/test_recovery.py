@@ -1,5 +1,6 @@
 """Recovery after missing transaction markers, in topics that other producers write to."""
 
+from dataclasses import replace
 from functools import partial
 from random import Random
 from unittest.mock import DEFAULT, Mock, patch
@@ -222,6 +223,15 @@ def test_compaction_after_the_abort_loses_neither_the_cursor_nor_the_heads(shard
         shard.broker.log(topic)[start : ends[topic]] = [(None, None)] * (ends[topic] - start)
     assert shard.restart() == 3
     assert shard.seen(HEADS) == [2, 3]
+
+
+def test_the_witness_of_an_aborted_cursor_outlasts_the_rewriting(shard):
+    shard.publish(shard.events(RED), omitted=[RED])
+    shard.cursor = replace(shard.cursor, identity=replace(shard.cursor.identity, witness="later"))
+    shard.publish(omitted=[CURSORS])
+    shard.restart()
+    shard.new_process()
+    assert shard.attempt().later_witness == "later"
 
 
 class TestAbsentRecords:
