@@ -5,7 +5,6 @@ Each proxy names itself as leader and coordinator, as a broker does that has los
 
 import socket
 import struct
-import threading
 from contextlib import ExitStack, closing
 from itertools import count
 
@@ -128,15 +127,11 @@ def test_requests_fit_a_broker_that_limits_them_to_a_megabyte(subject, proxies, 
 def test_the_requests_of_a_large_transaction_do_not_wait_for_each_other(
     subject, proxies, publisher_at
 ):
-    proxy, topic, together = (
-        proxies[0],
-        subject.topic(partitions=4),
-        threading.Barrier(4, timeout=60),
-    )
+    proxy, topic = proxies[0], subject.topic(partitions=4)
 
     def held_until_all_are_sent(api, frame):
-        if api == Api.PRODUCE:
-            together.wait()
+        if api == Api.PRODUCE:  # a new topic may refuse one, which is then sent again on its own
+            wait_until(lambda: proxy.requests[Api.PRODUCE] >= 4, 60, "four requests")
         return [frame]
 
     proxy.change_answers = held_until_all_are_sent
