@@ -16,6 +16,7 @@ __all__ = [
     "LATER_WITNESS_HEADER",
     "TransactionRecords",
     "fingerprint",
+    "identity",
     "resumed_header",
     "source_of",
     "transaction_header",
@@ -58,10 +59,15 @@ def source_of(record: OutboundRecord) -> bytes | None:
 
 
 def fingerprint(record: OutboundRecord) -> int:
-    """Return a checksum of a record's key and of the event that it names."""
+    """Return a checksum of a record's identity."""
+    return crc32(identity(record))
+
+
+def identity(record: OutboundRecord) -> bytes:
+    """Return a record's key and the event that it names, which its copies share."""
     headers = dict(record.headers)
     source, id_ = _own_value(headers, "ce_source"), _own_value(headers, "ce_id")
-    return crc32(b"\0".join((record.key, source or b"", id_ or b"")))
+    return b"\0".join((record.key, source or b"", id_ or b""))
 
 
 def _own_value(headers: Mapping[str, str | bytes | None], name: str) -> bytes | None:

@@ -14,7 +14,7 @@ from bridge.core.relay.missing_markers import (
 )
 from bridge.envelope.manifest_codec import manifest_of
 from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import fingerprint, source_of, transaction_of
+from bridge.envelope.transactions import fingerprint, identity, source_of, transaction_of
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
 from bridge.relay.shard.transactions.scans import PartitionScanner
@@ -181,8 +181,37 @@ class _TailSearch:
                     "transactions, but another ce_source"
                 )
             elif committed := committed_but_invisible(records, last):
-                lost[tp] = committed
+                if (offset := self._copy_among(tp, tail, committed)) is None:
+                    lost[tp] = committed
+                else:
+                    unidentified[tp] = (
+                        f"the event at offset {offset} is there twice, so another producer may "
+                        "have written some of the invisible records"
+                    )
         return lost
+
+    def _copy_among(
+        self, tp: PartitionId, tail: list[WrittenRecord], committed: list[OutboundRecord]
+    ) -> int | None:
+        """Return the offset of an event that another producer may have copied and then aborted.
+
+        The abort would have left a marker, so a tail that fills the partition's end has no copy.
+        """
+        end = self._scanner.ends[tp]
+        is_unbroken = len(tail) == end.end - tail[0].offset
+        if is_unbroken or tp in self._aborted_from or self._scope.is_internal(tp[0]):
+            return None
+        hanging: set[bytes] = set()
+        for offset, record in tail:
+            if identity(record) in hanging:
+                return offset
+            if offset >= end.stable:
+                hanging.add(identity(record))
+        wanted = set(map(identity, committed))
+        visible = self._scanner.last(
+            {tp: end.stable}, lambda one: identity(one.record) in wanted, committed=True
+        )
+        return visible[tp].offset if visible else None
 
     @cached_property
     def _ends(self) -> dict[PartitionId, int]:

@@ -162,8 +162,13 @@ class OneShard:
 
     def copy(self, topic, index):
         """Append a record again as another service, with its key and headers."""
-        one = self.broker.written(topic, 0)[index]
-        self.broker.append(OutboundRecord(topic, 0, one.key, b"copy", 1, list(one.headers)))
+        self.broker.append(self._copy_of(topic, index))
+
+    def aborted_copy(self, topic, index):
+        session = self.broker.init("other")
+        self.broker.begin(session)
+        self.broker.produce(session, self._copy_of(topic, index))
+        self.broker.abort(session)
 
     def foreign_transaction(self, topic, headers=(), name="other"):
         """Open another producer's transaction with one record, and return its session."""
@@ -171,6 +176,10 @@ class OneShard:
         self.broker.begin(session)
         self.broker.produce(session, OutboundRecord(topic, 0, b"other", b"{}", 1, list(headers)))
         return session
+
+    def _copy_of(self, topic, index):
+        one = self.broker.written(topic, 0)[index]
+        return OutboundRecord(topic, 0, one.key, b"copy", 1, list(one.headers))
 
     def _event(self, topic, number):
         headers = [("ce_id", f"a/{number}"), ("ce_source", self.source)]

@@ -85,6 +85,16 @@ def test_copies_of_the_shards_records_hide_nothing(shard):
     assert shard.seen(RED) == [1, 2, 3, 4]
 
 
+@pytest.mark.parametrize("index", range(4))
+def test_an_aborted_copy_is_not_written_again(index):
+    shard = OneShard()
+    shard.publish(shard.events(RED, 2))
+    shard.publish(shard.events(RED, 2), omitted=[RED])
+    shard.aborted_copy(RED, index)
+    shard.restart()
+    assert [record.value for record in shard.broker.committed(RED, 0)] == [b"1", b"2", b"3", b"4"]
+
+
 def test_several_transactions_in_a_row_lack_their_marker(shard):
     shard.publish(shard.events(RED))
     for _ in range(3):
@@ -167,6 +177,14 @@ class TestRefusals:
         shard.publish(shard.events(RED, 2), omitted=[RED])
         shard.source = "/renamed"
         assert "another ce_source" in _refusal(shard).what
+
+    @pytest.mark.parametrize("index", range(4))
+    def test_an_aborted_copy_after_format_3(self, index):
+        shard = OneShard(old=True)
+        shard.publish(shard.events(RED, 2))
+        shard.publish(shard.events(RED, 2), omitted=[RED])
+        shard.aborted_copy(RED, index)
+        assert "is there twice" in _refusal(shard).what
 
     def test_a_command_of_format_3_has_replaced_the_cursor(self):
         shard = OneShard(old=True)
