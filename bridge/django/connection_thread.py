@@ -14,6 +14,8 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from django.db import Error, connections
 
+from bridge.django.unpooled import unpooled_connections, use_connections
+
 __all__ = ["ConnectionThread"]
 
 T = TypeVar("T")
@@ -40,7 +42,7 @@ class ConnectionThread:
         Thread(target=self._serve, name="bridge-django", daemon=True).start()
 
     async def open(self) -> None:
-        """Connect with Django's settings. Raises the driver's error."""
+        """Connect with Django's settings, beside its pool. Raises the driver's error."""
         try:
             await self.run(self._connect)
         except BaseException as e:
@@ -88,12 +90,13 @@ class ConnectionThread:
         self._disconnect()
 
     def _connect(self) -> None:
+        use_connections(unpooled_connections())
         self.wrapper = connections[self._alias]
         self.wrapper.set_autocommit(False)
         self.driver = self.wrapper.connection
 
     def _disconnect(self) -> None:
-        # Django would keep SQLite in memory open, and return the store's settings to its pool.
+        # Django would keep SQLite in memory open.
         if self.is_open:
             with suppress(self.wrapper.Database.Error):
                 self.driver.close()

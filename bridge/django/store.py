@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any, Final, cast
 
 from asgiref.sync import sync_to_async
@@ -21,11 +21,13 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from bridge.django.atomic import call_atomically
 from bridge.django.connection_thread import ConnectionThread
 from bridge.django.engine import django_engine, thread_of
+from bridge.django.unpooled import SpareConnections, pooled_aliases, return_to_pools
+from bridge.errors import UnavailableError
 from bridge.logs import get_logger
-from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.hosting import thread_scope
+from bridge.projections.handlers.on_commit import OnCommitBacklog, worker_backlog
 from bridge.projections.handlers.threads import call_on_thread
-from bridge.projections.stores.base import HandlerMisuseError, causes
+from bridge.projections.stores.base import BusyError, HandlerMisuseError, causes
 from bridge.projections.stores.database import ReadModelDatabase, guard_of
 from bridge.projections.stores.errors import code_of
 from bridge.projections.stores.sql import IsolationLevel, SqlStore
@@ -78,14 +80,30 @@ class DjangoStore(SqlStore):
 
     @asynccontextmanager
     async def outside_transaction(self) -> AsyncIterator[None]:
-        token = thread_scope.set(_like_a_request)
+        is_plain = False
+
+        def scope() -> AbstractContextManager[None]:
+            nonlocal is_plain
+            is_plain = True
+            return cast("_DjangoDatabase", self._connected).like_a_request()
+
+        async def release() -> None:
+            if not is_plain and pooled_aliases():
+                await sync_to_async(return_to_pools)()
+
+        # An async handler's queries run on a thread of asgiref's, which the application shares.
+        token = thread_scope.set(scope)
         try:
             yield
-        except Error:  # an async handler's queries run on a thread of asgiref's
+        except Error:
             await sync_to_async(close_old_connections)()
+            raise
+        except Exception:
+            await release()
             raise
         finally:
             thread_scope.reset(token)
+        await release()
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         try:
@@ -103,19 +121,46 @@ class DjangoStore(SqlStore):
 
 
 class _DjangoDatabase(ReadModelDatabase):
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._backlog = OnCommitBacklog()
+        self._spare = SpareConnections()
+
+    async def disconnect(self) -> None:
+        """Also finish the `on_commit` functions of work outside a worker, such as a reset."""
+        async with self._backlog:
+            await super().disconnect()
+            await call_on_thread(self._spare.close)
+
     @asynccontextmanager
     async def guarded(self, *arguments: Any, **options: Any) -> AsyncIterator[AsyncConnection]:
         """Run the functions of `transaction.on_commit` afterwards, outside any transaction."""
         hooks: list[Callable[[], object]] = []
-        async with super().guarded(*arguments, **options) as tx:
-            tx.info[_ON_COMMIT] = hooks
-            yield tx
+        backlog, in_doubt = worker_backlog.get(self._backlog), 0
+        try:
+            async with super().guarded(*arguments, **options) as tx:
+                tx.info[_ON_COMMIT] = hooks
+                yield tx
+                in_doubt = len(hooks)
+        except asyncio.CancelledError:
+            backlog.lose(in_doubt)
+            raise
+        except UnavailableError as e:
+            if in_doubt and not isinstance(e, BusyError):  # it may have committed
+                _log.error("on_commit_dropped", number=in_doubt, error=e.what)
+            raise
         if hooks:
+            await backlog.run(hooks, self.like_a_request, self.max_idle_s or None)
+
+    @contextmanager
+    def like_a_request(self) -> Iterator[None]:
+        """Replace this thread's connections if they are pooled, broken or past `CONN_MAX_AGE`."""
+        with self._spare.lent():
+            close_old_connections()
             try:
-                async with asyncio.timeout(self.max_idle_s or None):
-                    await call_on_thread(_run_hooks, hooks)
-            except TimeoutError:
-                _log.warning("on_commit_failed", error=f"not done after {self.max_idle_s:g} s")
+                yield
+            finally:
+                close_old_connections()
 
 
 def _call_guarded(
@@ -143,25 +188,6 @@ def _call_guarded(
             if other is not wrapper:
                 other.close_if_unusable_or_obsolete()
     return [hook for _, hook, _ in wrapper.run_on_commit]
-
-
-def _run_hooks(hooks: list[Callable[[], object]]) -> None:
-    with _like_a_request():
-        for hook in hooks:
-            try:
-                hook()
-            except Exception as e:  # noqa: BLE001 - the events are applied, and cannot be repeated
-                _log.error("on_commit_failed", error=cause_of(e))
-
-
-@contextmanager
-def _like_a_request() -> Iterator[None]:
-    """Replace this thread's connections if they are broken, or older than `CONN_MAX_AGE`."""
-    close_old_connections()
-    try:
-        yield
-    finally:
-        close_old_connections()
 
 
 def _is_disconnected(error: BaseException) -> bool:

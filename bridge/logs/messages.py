@@ -104,6 +104,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "prepared_batch_rolled_back": "A batch that a crash of MariaDB left prepared was rolled back.",
     "event_failed": "An event could not be applied.",
     "on_commit_failed": "A function of Django's `on_commit` has failed; its events stay applied.",
+    "on_commit_pending": "Functions of `on_commit` are still to run; a stop waits for them.",
+    "on_commit_dropped": "Functions of `on_commit` were dropped; their events may be applied.",
     "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
     # Commands

@@ -3,10 +3,12 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from contextvars import Context, copy_context
 from dataclasses import dataclass
 from typing import Literal, Protocol
 
 from bridge.errors import BridgeError, OperatorError
+from bridge.projections.handlers.on_commit import OnCommitBacklog, worker_backlog
 
 __all__ = ["ProjectionHealth", "Runnable", "Running", "run_in_background"]
 
@@ -90,11 +92,23 @@ class Running:
 
 @asynccontextmanager
 async def run_in_background(worker: Runnable) -> AsyncIterator[Running]:
-    """Run a worker as a task. If it fails, cancel the block and raise its error."""
+    """Run a worker as a task. If it fails, cancel the block and raise its error.
+
+    Raises:
+        OperatorError: at the end, if functions of `on_commit` were dropped.
+    """
+    backlog, context = OnCommitBacklog(), copy_context()
+    context.run(worker_backlog.set, backlog)
+    async with backlog, _as_task(worker, context) as running:
+        yield running
+
+
+@asynccontextmanager
+async def _as_task(worker: Runnable, context: Context) -> AsyncIterator[Running]:
     block = asyncio.current_task()
     if block is None:
         raise RuntimeError("a projection runs inside a task")
-    task = asyncio.create_task(worker.run(), name="bridge-projection")
+    task = asyncio.create_task(worker.run(), name="bridge-projection", context=context)
     inside, interrupted = True, False
 
     def interrupt(ended: "asyncio.Task[None]") -> None:

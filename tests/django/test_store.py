@@ -184,18 +184,6 @@ def test_a_failed_on_commit_function_is_logged_and_repeats_no_event(caplog):
 
 
 @on_sqlite
-def test_a_hung_on_commit_function_does_not_block_the_worker(caplog):
-    released = threading.Event()
-    handler, _ = then(lambda: transaction.on_commit(released.wait))
-    try:
-        project(handler, DjangoStore(max_idle_s=0.1))
-    finally:
-        released.set()
-    assert applied() == ALL
-    assert "not done after 0.1 s" in caplog.text
-
-
-@on_sqlite
 @pytest.mark.parametrize("takes_tx", [False, True])
 def test_a_dispatcher_runs_in_the_transaction(takes_tx):
     handler, calls = then(lambda: 1 / 0, once=True)
