@@ -58,6 +58,8 @@ ENTRY_MODULES = (
     "bridge.django.apps",
     "bridge.django.management.commands.bridge",
     "bridge.django.migrations.0001_initial",
+    "bridge.django.migrations.0002_models",
+    "bridge.django.models",
     "bridge.django.testing",
 )
 """What users run or import, tests of their own included: every other module has to be reached from
@@ -68,6 +70,7 @@ _BACKENDS = frozenset(
     for name in ("cassandra", "dynamodb", "generic", "mongodb", "mysql", "postgres", "s3", "sqlite")
 )
 _RELEASED_TWICE = frozenset({"Event"})  # of bridge.writer and bridge.projections
+_NAMED_FOR_DJANGO = frozenset({"Journal", "Migration"})  # a router's `model_name`; each migration
 
 _IMPURE_MODULES = frozenset(
     [
@@ -271,7 +274,8 @@ def repeated_class_names(sources: Mapping[str, str]) -> list[str]:
         for node in _tree(source).body
         if isinstance(node, ast.ClassDef) and not node.name.startswith("_")
     )
-    return [name for name, count in counts.items() if count > 1 and name not in _RELEASED_TWICE]
+    allowed = _RELEASED_TWICE | _NAMED_FOR_DJANGO
+    return [name for name, count in counts.items() if count > 1 and name not in allowed]
 
 
 def plural_twins(modules: Collection[str]) -> list[str]:

@@ -12,8 +12,8 @@ from bridge.core.model.rows import RowKey
 from bridge.demo.scenario import TAG, Deposit
 from bridge.drivers.extras import require_driver
 from bridge.errors import ConfigError
-from bridge.journals.postgres.db.table import own_schema_name
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.own_schema import own_schema_name
 from bridge.journals.sqlite.db.connection import database_errors, path_of
 
 __all__ = ["BEGINNING", "DemoDatabase", "DemoSession", "SqliteDatabase", "open_database"]

@@ -3,10 +3,9 @@
 from typing import Any
 
 from django.db.transaction import atomic
-from sqlalchemy import create_mock_engine
 
 from bridge.django.databases import dialect_url, server_url
-from bridge.projections.stores.tables import ProjectionTables
+from bridge.journals.shared.named_sql import named_statements
 from bridge.testing.journal import create_journal, sqlite_statements
 
 __all__ = ["migrate_journal", "migrate_projection_tables"]
@@ -20,7 +19,9 @@ def migrate_journal(connection: Any) -> None:
         if connection.vendor == "sqlite":  # it may be in memory
             with atomic(connection.alias):
                 for statement in sqlite_statements():
-                    cursor.execute(statement)
+                    # `bridge_state` exists if the file has or had another journal.
+                    repeatable = statement.replace("CREATE TABLE", "CREATE TABLE IF NOT EXISTS")
+                    cursor.execute(repeatable.replace("INSERT INTO", "INSERT OR REPLACE INTO"))
         elif connection.vendor == "postgresql":
             cursor.execute("SELECT current_schema()")
             create_journal(server_url(connection), schema=cursor.fetchone()[0])
@@ -29,14 +30,11 @@ def migrate_journal(connection: Any) -> None:
 
 
 def migrate_projection_tables(connection: Any) -> None:
-    """Create the tables `bridge_projection_*`."""
+    """Create the tables `bridge_projection_*` as migration 0001 defines them."""
+    vendor = dialect_url(connection).get_backend_name()
     existing = connection.introspection.table_names()
-    metadata = ProjectionTables(None).metadata
-    missing = [table for table in metadata.sorted_tables if table.name not in existing]
     with connection.schema_editor() as editor:
-
-        def execute(statement: Any, *_: object) -> None:
-            editor.execute(statement.compile(dialect=engine.dialect), None)
-
-        engine = create_mock_engine(dialect_url(connection), execute)
-        metadata.create_all(engine, missing, checkfirst=False)
+        for table, statements in named_statements("bridge.django", f"0001_{vendor}").items():
+            if table not in existing:
+                for statement in statements.split(";"):
+                    editor.execute(statement, None)

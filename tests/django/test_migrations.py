@@ -1,15 +1,20 @@
 """The migration creates what `bridge init` and a store would."""
 
+import json
+
 import pytest
+from django.apps import apps
 from django.core.management import call_command
 from django.db import connection, connections, transaction
 from django.test.utils import override_settings
 from sqlalchemy import inspect, make_url
 
+from bridge.django.models import ProjectionOffset
 from bridge.projections import SqlStore
 from bridge.projections.stores.tables import ProjectionTables
 from bridge.testing import create_journal
 from bridge.writer import Event, append, read_events
+from bridge.writer.tables import bridge_events
 from tests.django.settings import database_settings
 from tests.hostile.relays import Bridge, write_config
 from tests.projections.handlers.test_handlers import project
@@ -75,6 +80,44 @@ def test_the_tables_equal_those_of_init_and_a_store_and_existing_ones_are_kept(u
     assert run_sql(url, "SELECT next_offset FROM bridge_projection_offsets") == [(10,)]
 
 
+@pytest.mark.filterwarnings("ignore:Did not recognize type 'xid8'")
+@pytest.mark.parametrize("origin", ["migration 0001", "init and a store"])
+def test_an_installation_migrates_in_place(url, use, origin):
+    use(default=database_settings(url))
+    if origin == "migration 0001":
+        _migrate("0001")
+    create_journal(url)
+    project(lambda _event, _tx: None, SqlStore(url))
+    _append_and_read()
+    tables, events = _schema(url), run_sql(url, "SELECT * FROM bridge_events")
+    _migrate()
+    assert (_schema(url), run_sql(url, "SELECT * FROM bridge_events")) == (tables, events)
+    assert ProjectionOffset.objects.get().next_offset == 10
+    call_command("makemigrations", "bridge", check=True, dry_run=True, verbosity=0)
+
+
+def test_the_models_have_the_columns_of_the_tables():
+    found = {
+        model._meta.db_table: {f.column: f.null for f in model._meta.concrete_fields}
+        for model in apps.get_app_config("bridge").get_models()
+    }
+    tables = [bridge_events, *ProjectionTables(None).metadata.tables.values()]
+    assert found == {table.name: {c.name: c.nullable for c in table.c} for table in tables}
+
+
+@pytest.mark.filterwarnings("ignore:Did not recognize type 'xid8'")
+def test_without_migrations_the_tables_are_the_same(url, use):
+    use(default=database_settings(url))
+    with override_settings(MIGRATION_MODULES={"bridge": None}):  # as --no-migrations does
+        call_command("migrate", run_syncdb=True, verbosity=0)
+    assert _append_and_read() == ["Placed"]
+    tables = _schema(url)
+    for table in {"bridge_events", *PROJECTION_TABLES}:
+        run_sql(url, f"DROP TABLE {table}")
+    _migrate()
+    assert _schema(url) == tables
+
+
 def test_a_test_database_in_memory_gets_the_tables(use):
     use(default=database_settings("sqlite:///:memory:"))
     connection.creation.create_test_db(verbosity=0, serialize=False)
@@ -85,16 +128,27 @@ def test_a_test_database_in_memory_gets_the_tables(use):
         connection.connection.close()
 
 
-def test_a_router_chooses_the_databases(use, tmp_path):
+def test_a_router_chooses_the_databases(use, tmp_path, capsys):
     class Router:
         def allow_migrate(self, db, app_label, model_name=None, **_):
-            assert app_label == "bridge"
+            if app_label != "bridge":
+                return False
             return db == {"journal": "default", "projection": "read"}[model_name]
 
     use(**{name: database_settings(f"sqlite:///{tmp_path}/{name}") for name in ("default", "read")})
     with override_settings(DATABASE_ROUTERS=[Router()]):
         _migrate()
         _migrate(database="read")
+        _append_and_read()
+        project(lambda _event, _tx: None, SqlStore(f"sqlite:///{tmp_path}/read"))
+        dumped = {}
+        for alias in connections:
+            call_command("dumpdata", database=alias)
+            dumped[alias] = {row["model"] for row in json.loads(capsys.readouterr().out)}
+            call_command("flush", database=alias, interactive=False)
+    assert dumped["default"] == {"bridge.journal"}
+    assert dumped["read"] >= {"bridge.projectionoffset", "bridge.projectionhead"}
+    assert not ProjectionOffset.objects.using("read").exists()
     assert (_tables(), _tables("read")) == (JOURNAL_TABLES, PROJECTION_TABLES)
 
 

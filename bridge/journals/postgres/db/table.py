@@ -1,13 +1,12 @@
 """A journal table's description, and the names of the objects that are installed for it."""
 
-import hashlib
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
+from bridge.journals.shared.own_schema import MAX_NAME_BYTES, own_schema_name
 from bridge.layouts import LAYOUTS, Layout
 
 __all__ = [
@@ -22,7 +21,6 @@ __all__ = [
     "JournalTable",
     "Relation",
     "TriggerLevel",
-    "own_schema_name",
     "require_valid",
 ]
 
@@ -49,8 +47,6 @@ FUNCTIONS: Mapping[Install | None, Mapping[str, str]] = {
 """For each install, its triggers and their functions."""
 COLUMNS_INDEX = "bridge_columns_position"
 
-_MAX_NAME_BYTES = 63
-_DIGEST_CHARS = 8
 _DOLLAR_QUOTE = "$bridge$"
 
 
@@ -227,23 +223,10 @@ class Relation:
     index: str = COLUMNS_INDEX
 
 
-def own_schema_name(schema: str, table: str) -> str:
-    """Return the name of bridge's schema for a table. It is a stored format, and needs no quotes.
-
-    A digest keeps names apart that are cut, simplified or ambiguous (`a_b.c` and `a.b_c`).
-    """
-    name = f"bridge_{schema}_{table}"
-    simple = re.sub("[^a-z0-9_]", "_", name.lower())
-    if simple == name and "_" not in schema and len(name) <= _MAX_NAME_BYTES:
-        return name
-    digest = hashlib.sha256(f"{schema}\0{table}".encode()).hexdigest()
-    return f"{simple[: _MAX_NAME_BYTES - _DIGEST_CHARS - 1]}_{digest[:_DIGEST_CHARS]}"
-
-
 def require_valid(name: str) -> None:
     """Raise `ConfigError` for a name that cannot be used in bridge's statements."""
-    if not name or "\0" in name or len(name.encode()) > _MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
+    if not name or "\0" in name or len(name.encode()) > MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
         raise ConfigError(
             f"{name!r} cannot be a table, schema or role name here",
-            f"use 1 to {_MAX_NAME_BYTES} bytes without NUL and without {_DOLLAR_QUOTE}",
+            f"use 1 to {MAX_NAME_BYTES} bytes without NUL and without {_DOLLAR_QUOTE}",
         )

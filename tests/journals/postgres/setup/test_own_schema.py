@@ -4,9 +4,10 @@ import pytest
 from psycopg import sql
 
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.postgres.db.table import Install, JournalTable, own_schema_name
+from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.plan_and_apply import install, uninstall
+from bridge.journals.shared.own_schema import own_schema_name
 from tests.contracts.journal_subject import Reading
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.application import (

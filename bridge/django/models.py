@@ -1,0 +1,148 @@
+"""Models of bridge's tables, so that `dumpdata`, `loaddata` and `flush` include them.
+
+They do not create the tables: `schema` does. `bridge_state` has no model on purpose. A dump must
+not carry its witnesses, or a relay would take the loaded database for the one of its cursor.
+"""
+
+from typing import Any, Self
+
+from django.db import models
+from django.db.models.expressions import RawSQL
+
+from bridge.django.fields import BytesField, JsonField, NameField, TagsField
+
+__all__ = [
+    "Journal",
+    "ProjectionDeadLetter",
+    "ProjectionFailure",
+    "ProjectionHead",
+    "ProjectionLateEvent",
+    "ProjectionOffset",
+    "ProjectionSkippedEvent",
+    "ProjectionTags",
+]
+
+
+class _JournalQuerySet(models.QuerySet["Journal"]):
+    def order_by(self, *fields: Any) -> Self:
+        """Serve `dumpdata`, which sorts by "pk", with the events in the order of their inserts."""
+        return super().order_by(*([RawSQL("ordering", ())] if fields == ("pk",) else fields))
+
+
+class Journal(models.Model):
+    """An event. `txid` and `ordering` are absent, so the server assigns them to a loaded one."""
+
+    pk = models.CompositePrimaryKey("persistence_id", "sequence_nr")
+    persistence_id = models.TextField()
+    sequence_nr = models.BigIntegerField()
+    event_type = models.TextField()
+    content_type = models.TextField(default="application/json")
+    payload = BytesField()
+    tags = TagsField(default=list)
+    metadata = JsonField(default=dict)
+    timestamp_ms = models.BigIntegerField()
+
+    objects = _JournalQuerySet.as_manager()
+
+    class Meta:
+        db_table = "bridge_events"
+        base_manager_name = "objects"
+        default_permissions = ()
+
+
+class _ProjectionRow(models.Model):
+    projection = NameField()
+    topic = NameField()
+    partition = models.IntegerField()
+
+    class Meta:
+        abstract = True
+        default_permissions = ()
+
+
+class ProjectionOffset(_ProjectionRow):
+    pk = models.CompositePrimaryKey("projection", "topic", "partition")
+    epoch = models.BigIntegerField()
+    next_offset = models.BigIntegerField()
+    topic_id = models.TextField()
+    leader_epoch = models.IntegerField(null=True)
+
+    class Meta(_ProjectionRow.Meta):
+        db_table = "bridge_projection_offsets"
+
+
+class _EventRow(_ProjectionRow):
+    source = NameField()
+    entity = BytesField()
+    sequence_nr = models.BigIntegerField()
+
+    class Meta(_ProjectionRow.Meta):
+        abstract = True
+
+
+class ProjectionHead(_EventRow):
+    pk = models.CompositePrimaryKey("projection", "topic", "source", "entity")
+    seen_offset = models.BigIntegerField()
+
+    class Meta(_EventRow.Meta):
+        db_table = "bridge_projection_heads"
+
+
+class ProjectionLateEvent(_EventRow):
+    pk = models.CompositePrimaryKey("projection", "topic", "source", "entity", "sequence_nr")
+    seen_offset = models.BigIntegerField()
+
+    class Meta(_EventRow.Meta):
+        db_table = "bridge_projection_late"
+
+
+class ProjectionDeadLetter(_EventRow):
+    id = models.BigAutoField(primary_key=True)
+    record_offset = models.BigIntegerField()
+    at_ms = models.BigIntegerField()
+    attributes = models.TextField()
+    payload = BytesField()
+    error = models.TextField(null=True)
+
+    class Meta(_EventRow.Meta):
+        db_table = "bridge_projection_dead_letters"
+
+
+class _RecordRow(_ProjectionRow):
+    record_offset = models.BigIntegerField()
+    entity = BytesField(null=True)
+    sequence_nr = models.BigIntegerField(null=True)
+    at_ms = models.BigIntegerField()
+
+    class Meta(_ProjectionRow.Meta):
+        abstract = True
+
+
+class ProjectionFailure(_RecordRow):
+    pk = models.CompositePrimaryKey("projection", "topic", "partition")
+    next_offset = models.BigIntegerField()
+    source = models.TextField(null=True)
+    late = models.BooleanField(null=True)
+    error = models.TextField()
+
+    class Meta(_RecordRow.Meta):
+        db_table = "bridge_projection_failures"
+
+
+class ProjectionSkippedEvent(_RecordRow):
+    id = models.BigAutoField(primary_key=True)
+    action = models.TextField()
+    operator = models.TextField()
+    note = models.TextField()
+
+    class Meta(_RecordRow.Meta):
+        db_table = "bridge_projection_skipped"
+
+
+class ProjectionTags(models.Model):
+    projection = NameField(primary_key=True)
+    topics = models.TextField(null=True)
+
+    class Meta:
+        db_table = "bridge_projection_tags"
+        default_permissions = ()

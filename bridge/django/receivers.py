@@ -1,0 +1,76 @@
+"""Receivers of Django's signals, which keep `migrate`, `loaddata` and `flush` safe for bridge."""
+
+from typing import Any
+
+from django.db import IntegrityError, connections
+from django.db.migrations.loader import MigrationLoader
+
+from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
+from bridge.journals.shared.own_schema import own_schema_name
+
+__all__ = ["create_tables_without_migrations", "forget_witnesses_after_flush", "refuse_overwriting"]
+
+
+def create_tables_without_migrations(app_config: Any, using: str, **_: object) -> None:
+    """Create the tables if migrations are off, before Django derives wrong ones from the models."""
+    if MigrationLoader.migrations_module(app_config.label)[0] is not None:
+        return
+    from bridge.django import schema  # noqa: PLC0415 - slow
+
+    if is_routed_to(using, JOURNAL):
+        schema.migrate_journal(connections[using])
+    if is_routed_to(using, PROJECTION):
+        schema.migrate_projection_tables(connections[using])
+
+
+def refuse_overwriting(sender: Any, instance: Any, raw: bool, using: str, **_: object) -> None:
+    """Keep `loaddata` from changing a row. Raises IntegrityError.
+
+    No relay would publish a changed event. And older offsets beside newer heads would drop the
+    events in between as duplicates.
+    """
+    stored = sender.objects.using(using).filter(pk=instance.pk).first() if raw else None
+    if stored is None:
+        return
+    for field in sender._meta.concrete_fields:
+        if field.to_python(field.value_from_object(instance)) != field.value_from_object(stored):
+            raise IntegrityError(
+                f"{sender._meta.db_table} already has this row, with another {field.name}. Stop "
+                "the relays and projections, and run `manage.py flush` before you load a dump"
+            )
+
+
+def forget_witnesses_after_flush(using: str, **arguments: object) -> None:
+    """Make relays stop with `database-changed` once `flush` has emptied their journal.
+
+    Otherwise they would publish loaded events again, and new ones under sequence numbers that
+    consumers have seen.
+    """
+    is_flush = "plan" not in arguments  # `migrate` sends the same signal, with its plan
+    if not is_flush or not is_routed_to(using, JOURNAL):
+        return
+    connection = connections[using]
+    key = connection.ops.quote_name("key")
+    with connection.cursor() as cursor:
+        for table in _state_tables(connection, cursor):
+            cursor.execute(f"DELETE FROM {table} WHERE {key} LIKE 'witness%'")
+
+
+def _state_tables(connection: Any, cursor: Any) -> list[str]:
+    """Return the quoted names of the tables that may be the journal's `bridge_state`."""
+    tables = connection.introspection.table_names(cursor)
+    if "bridge_events" not in tables:
+        return []
+    if connection.vendor != "postgresql":
+        return ["bridge_state"] if "bridge_state" in tables else []
+    cursor.execute(
+        "SELECT nspname FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid "
+        "WHERE pg_class.oid = 'bridge_events'::regclass"
+    )
+    (schema,) = cursor.fetchone()
+    cursor.execute(
+        "SELECT quote_ident(schemaname) || '.bridge_state' FROM pg_tables "
+        "WHERE tablename = 'bridge_state' AND schemaname IN (%s, %s)",
+        [schema, own_schema_name(schema, "bridge_events")],
+    )
+    return [table for (table,) in cursor.fetchall()]
