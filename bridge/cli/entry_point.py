@@ -14,6 +14,7 @@ from typing import Final
 import click
 
 from bridge.cli.group import bridge
+from bridge.cli.state import Host
 from bridge.errors import BridgeError
 from bridge.kafka.client.deadline import restore_waits
 from bridge.redact import redact
@@ -30,7 +31,7 @@ _KAFKA_CLIENTS: Final = (
 )
 
 
-def main() -> None:
+def main(host: Host | None = None) -> None:
     """Run the command line of this process and exit."""
     # A short command would spend much of its time in garbage collection: while it imports modules,
     # and again at exit.
@@ -39,7 +40,7 @@ def main() -> None:
         signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     code = EXIT_INTERNAL
     atexit.register(lambda: _exit_before_openssl(code))  # registered first, so it runs last
-    code = run(sys.argv[1:])
+    code = run(sys.argv[1:], host)
     if clients := sys.modules.get(_KAFKA_CLIENTS):
         clients.free_clients()
     gc.freeze()
@@ -54,10 +55,10 @@ def _exit_before_openssl(code: int) -> None:
         os._exit(code)
 
 
-def run(arguments: Sequence[str]) -> int:
+def run(arguments: Sequence[str], host: Host | None = None) -> int:
     """Run a command and return its exit code. Errors go to stderr, with secrets masked."""
     try:
-        outcome = bridge.main(list(arguments), prog_name="bridge", standalone_mode=False)
+        outcome = bridge.main(list(arguments), prog_name="bridge", standalone_mode=False, obj=host)
         sys.stdout.flush()
     except BridgeError as error:
         _print_error(f"bridge: {error}\n  error code: {error.code}")

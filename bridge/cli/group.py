@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Final
 
 import click
+from click.core import ParameterSource
 
 from bridge import __version__
 from bridge.cli.acls import acls
@@ -88,14 +89,18 @@ _LOG_LEVEL: Final = click.Choice(["debug", "info", "warning", "error"], case_sen
 @click.pass_context
 def bridge(context: click.Context, config_path: Path | None, log_level: str) -> None:
     """Relay events from journals to Kafka topics, exactly once and in commit order."""
-    _set_log_level(log_level)
-    context.obj = CliState(config_path)
+    context.obj = CliState(config_path, host=context.obj)
+    is_given = context.get_parameter_source("log_level") is not ParameterSource.DEFAULT
+    _set_log_level(context.obj, log_level, is_given=is_given)
 
 
-def _set_log_level(level: str) -> None:
-    from bridge.logs import configure_logging  # noqa: PLC0415 - slow; help does without it
+def _set_log_level(state: CliState, level: str, *, is_given: bool = True) -> None:
+    from bridge.logs import output  # noqa: PLC0415 - slow; help does without it
 
-    configure_logging(level)
+    if state.host is None:
+        output.configure_logging(level)
+    else:
+        output.extend_logging(level, overrides_level=is_given)
 
 
 def _override_config(context: click.Context, _option: click.Parameter, path: Path | None) -> None:
@@ -104,10 +109,10 @@ def _override_config(context: click.Context, _option: click.Parameter, path: Pat
 
 
 def _override_log_level(
-    _context: click.Context, _option: click.Parameter, level: str | None
+    context: click.Context, _option: click.Parameter, level: str | None
 ) -> None:
     if level is not None:
-        _set_log_level(level)
+        _set_log_level(context.find_root().obj, level)
 
 
 def _accept_global_options(command: click.Command) -> None:

@@ -67,7 +67,10 @@ def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
     service, observer = state.config.service, None
     _log_start(state.config, journal, service.port)
     supervisor = RelaySupervisor(
-        state.config, journal, lambda: CliState(state.config_path).config, ThreadRuntime()
+        state.config,
+        journal,
+        lambda: CliState(state.config_path, state.host).config,
+        ThreadRuntime(),
     )
     stop.on_stop(supervisor.stop)
     with ExitStack() as stack:

@@ -1,6 +1,8 @@
 """The state that all commands share: global options and the lazily loaded configuration."""
 
 import os
+from collections.abc import Callable
+from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -12,9 +14,20 @@ from bridge.errors import ConfigError
 if TYPE_CHECKING:
     from bridge.config import Config
 
-__all__ = ["CliState", "pass_state"]
+__all__ = ["CliState", "Host", "pass_state"]
 
 _DEFAULT_FILES: Final = (Path("bridge.yaml"), Path("bridge.yml"))
+
+
+@dataclass(frozen=True)
+class Host:
+    """An application that runs the command in its own process. Its logging is kept.
+
+    Attributes:
+        database_url: returns the URL for a journal that the configuration leaves without one.
+    """
+
+    database_url: Callable[[], str]
 
 
 class CliState:
@@ -25,8 +38,9 @@ class CliState:
             working directory.
     """
 
-    def __init__(self, config_path: Path | None) -> None:
+    def __init__(self, config_path: Path | None, host: Host | None = None) -> None:
         self.config_path = config_path
+        self.host = host
 
     @cached_property
     def config(self) -> "Config":
@@ -35,11 +49,11 @@ class CliState:
         Raises:
             ConfigError: see `bridge.config.load_config`.
         """
-        from bridge.config import load_config  # noqa: PLC0415 - slow; not every command needs it
+        from bridge.config.load import load_hosted_config  # noqa: PLC0415 - slow
         from bridge.logs import bind_process  # noqa: PLC0415
 
         path = self.config_path or next(filter(Path.exists, _DEFAULT_FILES), None)
-        config = load_config(path, os.environ)
+        config = load_hosted_config(path, os.environ, self.host.database_url if self.host else None)
         bind_process(app=config.app)
         return config
 

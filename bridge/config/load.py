@@ -1,6 +1,6 @@
 """Loads the configuration from the file and the environment, and reports all problems at once."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from pydantic import ValidationError
@@ -13,7 +13,7 @@ from bridge.config.without_url import NO_URL, PartialConfig
 from bridge.config.yaml_source import Source, read_yaml
 from bridge.errors import ConfigError
 
-__all__ = ["load_config"]
+__all__ = ["load_config", "load_hosted_config"]
 
 
 def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
@@ -25,6 +25,17 @@ def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
 
     Raises:
         ConfigError: names every problem that was found, with key, origin and what is expected.
+    """
+    return load_hosted_config(path, environ, None)
+
+
+def load_hosted_config(
+    path: Path | None, environ: Mapping[str, str], default_url: Callable[[], str] | None
+) -> Config:
+    """Read the configuration as `load_config` does, inside an application that has a database.
+
+    Args:
+        default_url: returns the URL for a journal of layout ``bridge``, if exactly one lacks it.
     """
     file = Source("") if path is None else read_yaml(path, environ)
     journals = file.values.get("journals")
@@ -50,6 +61,9 @@ def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
             origins.setdefault(("kafka", "properties", key[-1]), origin)
     if without_url:
         values = _merged(values, {"journals": {name: {"url": NO_URL} for name in without_url}})
+    if default_url and len(lacking := _own_journals_lacking_url(values)) == 1:
+        values = _merged(values, {"journals": {lacking[0]: {"url": default_url()}}})
+        origins["journals", lacking[0], "url"] = "the application's settings"
     try:
         config = (PartialConfig if without_url else Config).model_validate(values)
     except ValidationError as error:
@@ -75,6 +89,17 @@ def _journals_without_url(
         if name not in known
     ]
     return [name for name in listed if name in known]
+
+
+def _own_journals_lacking_url(values: Mapping[str, object]) -> list[str]:
+    journals = values.get("journals")
+    return [
+        name
+        for name, keys in (journals.items() if isinstance(journals, dict) else ())
+        if isinstance(keys, dict)
+        and keys.get("layout") == "bridge"
+        and not keys.keys() & {"url", "url_file"}
+    ]
 
 
 def _merged(base: Mapping[str, object], over: Mapping[str, object]) -> dict[str, object]:

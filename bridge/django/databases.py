@@ -9,9 +9,10 @@ from django.utils.connection import ConnectionDoesNotExist
 from sqlalchemy import URL
 
 from bridge.drivers.extras import require_driver
+from bridge.drivers.urls import journal_url
 from bridge.errors import ConfigError
 
-__all__ = ["connection_of", "dialect_url", "server_url"]
+__all__ = ["connection_of", "dialect_url", "server_url", "url_of"]
 
 _MYSQL_OPTIONS: Final = (
     *("init_command", "read_default_file", "read_default_group", "unix_socket"),
@@ -59,6 +60,13 @@ def dialect_url(connection: Any) -> URL:
         "use PostgreSQL, MariaDB, MySQL or SQLite; a database router can keep the app `bridge` "
         "out of other databases",
     )
+
+
+def url_of(connection: Any) -> str:
+    """Return the `url` of a journal in a connection's database, without connecting."""
+    if connection.vendor == "sqlite":
+        return journal_url(URL.create("sqlite", database=str(connection.settings_dict["NAME"])))
+    return journal_url(server_url(connection))
 
 
 def server_url(connection: Any) -> URL:

@@ -8,12 +8,24 @@ from sqlalchemy.exc import ArgumentError
 
 from bridge.errors import ConfigError
 
-__all__ = ["sqlalchemy_url"]
+__all__ = ["journal_url", "sqlalchemy_url"]
 
 _POSTGRES: Final = re.compile(
     r"postgres(?:ql)?(?P<driver>\+\w+)?://(?P<login>[^/]*@)?(?P<hosts>[^/?@]*)(?P<rest>[^@]*)"
 )
 _HOST: Final = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>[^:\]]*))?")
+_BY_BACKEND: Final = ("mariadb", "mysql", "postgresql", "sqlite")
+"""bridge chooses its own driver for these, whichever the application uses."""
+
+
+def journal_url(url: URL) -> str:
+    """Return an application's URL as the `url` of a journal, with its password."""
+    backend = url.get_backend_name()
+    url = url.set(drivername=backend) if backend in _BY_BACKEND else url
+    location, mark, query = url.render_as_string(hide_password=False).partition("?")
+    if backend == "postgresql":  # SQLAlchemy writes a space as a plus sign
+        query = query.replace("+", "%20")
+    return location.replace(" ", "%20") + mark + query
 
 
 def sqlalchemy_url(given: str | URL, what: str) -> URL:

@@ -15,9 +15,10 @@ from bridge.logs.logger import EventMessage, redact_fields
 from bridge.logs.messages import MESSAGES
 from bridge.logs.rate_limit import ClientLogLimit
 
-__all__ = ["bind_process", "configure_logging", "redact_event"]
+__all__ = ["bind_process", "configure_logging", "extend_logging", "redact_event"]
 
 _LOGGER: Final = "bridge"
+_HANDLER: Final = "bridge-command"
 _QUIETER: Final = {
     "cassandra": logging.CRITICAL,  # logs each failure that it raises, and each unreachable node
     "pymysqlreplication": logging.ERROR,  # warns of reconnecting, which bridge prevents
@@ -39,10 +40,49 @@ def configure_logging(level: str, stream: TextIO | None = None) -> None:
             warnings and errors, because their debug output may hold payloads.
         stream: defaults to standard error.
     """
-    target = sys.stderr if stream is None else stream
-    shared = _shared_processors()
     _process_fields.clear()
+    handler = _new_handler(sys.stderr if stream is None else stream)
+    logging.basicConfig(level=logging.WARNING, handlers=[handler], force=True)
+    logging.getLogger(_LOGGER).setLevel(level.upper())
+    for library, threshold in _QUIETER.items():
+        logging.getLogger(library).setLevel(threshold)
+    logging.captureWarnings(True)
+    _configure_structlog()
+
+
+def extend_logging(level: str, *, overrides_level: bool) -> None:
+    """Add the command's output to an application's logging, whose handlers and levels stay.
+
+    Nothing is added to a root logger that writes to the console, or each line would be there twice.
+
+    Args:
+        level: as for `configure_logging`.
+        overrides_level: use `level` even if the application has given bridge's logger one.
+    """
+    _process_fields.clear()
+    defaults: dict[str, int | str] = {_LOGGER: level.upper(), **_QUIETER}
+    for name, threshold in defaults.items():
+        logger = logging.getLogger(name)
+        if logger.level == logging.NOTSET or (name == _LOGGER and overrides_level):
+            logger.setLevel(threshold)
+    root = logging.getLogger()
+    root.handlers = [one for one in root.handlers if one.name != _HANDLER]  # of an earlier call
+    if any(getattr(one, "stream", None) in (sys.stdout, sys.stderr) for one in root.handlers):
+        return
+    handler = _new_handler(sys.stderr)
+    if root.level < logging.WARNING:  # meant for the application's handlers; may show payloads
+        own = logging.Filter(_LOGGER)
+        handler.addFilter(lambda record: record.levelno >= logging.WARNING or own.filter(record))
+    root.addHandler(handler)
+    logging.captureWarnings(True)
+    if not structlog.is_configured():
+        _configure_structlog()
+
+
+def _new_handler(target: TextIO) -> logging.Handler:
+    shared = _shared_processors()
     handler = logging.StreamHandler(target)
+    handler.name = _HANDLER
     handler.addFilter(ClientLogLimit())
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
@@ -56,16 +96,15 @@ def configure_logging(level: str, stream: TextIO | None = None) -> None:
             ],
         )
     )
-    logging.basicConfig(level=logging.WARNING, handlers=[handler], force=True)
-    logging.getLogger(_LOGGER).setLevel(level.upper())
-    for library, threshold in _QUIETER.items():
-        logging.getLogger(library).setLevel(threshold)
-    logging.captureWarnings(True)
-    # For handlers that log with structlog.
+    return handler
+
+
+def _configure_structlog() -> None:
+    """Serve projections' handlers that log with structlog."""
     structlog.configure(
         processors=[
             structlog.stdlib.filter_by_level,
-            *shared,
+            *_shared_processors(),
             structlog.stdlib.ProcessorFormatter.wrap_for_formatter,
         ],
         logger_factory=structlog.stdlib.LoggerFactory(),

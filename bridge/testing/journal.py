@@ -9,14 +9,11 @@ from sqlalchemy import URL, Connection, Engine, inspect
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from bridge.config import load_config
-from bridge.drivers.urls import sqlalchemy_url
+from bridge.drivers.urls import journal_url, sqlalchemy_url
 from bridge.errors import ConfigError
 from bridge.journals.registry import open_installer
 
 __all__ = ["create_journal", "sqlite_statements"]
-
-_BY_BACKEND = ("mariadb", "mysql", "postgresql", "sqlite")
-"""`bridge init` chooses its own driver for these, whichever the application uses."""
 
 
 def create_journal(
@@ -52,22 +49,17 @@ def create_journal(
 
 
 def _install(url: URL, schema: str | None, counted: bool) -> None:
-    backend = url.get_backend_name()
-    if backend == "sqlite":
+    if url.get_backend_name() == "sqlite":
         if url.database in (None, "", ":memory:"):
             raise ConfigError(
                 "a SQLite database in memory cannot be reached by its URL",
                 "pass the engine or connection to create_journal",
             )
         Path(str(url.database)).touch()  # `bridge init` creates no database
-    url = url.set(drivername=backend) if backend in _BY_BACKEND else url
-    location, mark, query = url.render_as_string(hide_password=False).partition("?")
-    if backend == "postgresql":  # SQLAlchemy writes a space as it is, or as a plus sign
-        location, query = location.replace(" ", "%20"), query.replace("+", "%20")
     settings = {
         "APP": "test",
         "KAFKA__BOOTSTRAP_SERVERS": "unused.invalid:9092",
-        "JOURNALS__EVENTS__URL": location + mark + query,
+        "JOURNALS__EVENTS__URL": journal_url(url),
         "JOURNALS__EVENTS__LAYOUT": "bridge",
         "JOURNALS__EVENTS__ORDERING": "counter" if counted else "auto",
         **({"JOURNALS__EVENTS__SCHEMA": schema} if schema else {}),

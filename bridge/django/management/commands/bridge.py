@@ -6,6 +6,8 @@ from argparse import REMAINDER, ArgumentParser
 from django.core.management import BaseCommand, CommandError
 
 from bridge.cli.entry_point import main, run
+from bridge.cli.state import Host
+from bridge.django.routing import journal_alias
 
 __all__ = ["Command"]
 
@@ -20,7 +22,7 @@ class Command(BaseCommand):
         parser.add_argument("--settings")
         parser.add_argument("--pythonpath")
         sys.argv[1:] = parser.parse_known_args(argv[2:])[1]
-        main()
+        main(Host(_journal_url))
 
     def print_help(self, *_: str) -> None:
         run(["--help"])
@@ -30,5 +32,11 @@ class Command(BaseCommand):
 
     def handle(self, *arguments: str, **_: object) -> None:
         """Serve `call_command`."""
-        if code := run(arguments):
+        if code := run(arguments, Host(_journal_url)):
             raise CommandError(f"bridge exited with code {code}", returncode=code)
+
+
+def _journal_url() -> str:
+    from bridge.django.databases import connection_of, url_of  # noqa: PLC0415 - slow
+
+    return url_of(connection_of(journal_alias()))
