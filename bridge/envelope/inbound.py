@@ -81,6 +81,7 @@ class Event:
         source: the journal's `source`, which other consumers see in ``ce_source``.
         late: the event is out of order within its entity.
         topic, partition, offset: the location of its record.
+        replayed: the projection had applied it before a reset, so its side effects have happened.
     """
 
     persistence_id: str
@@ -97,6 +98,7 @@ class Event:
     topic: str
     partition: int
     offset: int
+    replayed: bool = False
 
     def json(self) -> Any:
         """Parse the payload as JSON. Raises ValueError if it is not JSON."""
@@ -154,6 +156,7 @@ def decode(
         event.source = source.decode() if source else ""
         event.late = LATE_HEADER[0] in headers
         event.topic, event.partition, event.offset = record[:3]
+        event.replayed = False
         event.__class__ = Event
     except UnicodeDecodeError as e:
         raise MalformedRecordError("its key or a header is not UTF-8") from e

@@ -39,7 +39,10 @@ _KEY = PartitionKey("bridge.testing", TOPIC, 0)
 
 
 def make_events(
-    persistence_id: str | UUID, *events: Model | writer.Event, after: int = 0
+    persistence_id: str | UUID,
+    *events: Model | writer.Event,
+    after: int = 0,
+    replayed: bool = False,
 ) -> list[Event]:
     """Return an entity's events as a handler would receive them after `bridge.writer.append`.
 
@@ -47,6 +50,7 @@ def make_events(
         events: pydantic models and dataclasses, whose class names become the event types, or
             instances of `bridge.writer.Event`.
         after: the sequence number before the first event.
+        replayed: they come again after a reset.
 
     Raises:
         InvalidEventError: `append` would refuse an event.
@@ -74,6 +78,7 @@ def make_events(
             topic=TOPIC,
             partition=0,
             offset=number - 1,
+            replayed=replayed,
         )
         for number, row in enumerate(encode_events(stored_id, written, wall_clock_ms), after + 1)  # type: ignore[arg-type]
     ]
