@@ -17,6 +17,7 @@ from bridge.errors import UnavailableError
 from bridge.projections.stores.base import CommitFailedError
 from bridge.projections.stores.control import (
     DeadLetter,
+    EntityHistory,
     PartitionFailure,
     PartitionStart,
     TagTopics,
@@ -124,6 +125,9 @@ class ControlledStoreLink(StoreLink):
     async def register(self, projection: str, topics: TagTopics) -> TagTopics:
         await self._travel()
         return await self._back(await self._store.control.register(projection, topics))
+
+    async def history(self, *arguments: Any) -> EntityHistory:
+        return await self._store.control.history(*arguments)
 
     def reset(
         self, projection: str, topics: TagTopics, starts: Mapping[tuple[str, int], PartitionStart]

@@ -4,8 +4,8 @@ Both are stored in the read model's database, in the same transaction as the rea
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
-from typing import NamedTuple
+from dataclasses import dataclass, field
+from typing import NamedTuple, Protocol
 
 __all__ = [
     "DEDUPE_WINDOW_OFFSETS",
@@ -14,6 +14,7 @@ __all__ = [
     "IncomingEvent",
     "PartitionKey",
     "PartitionOwnership",
+    "ReplayRule",
     "StoredOffset",
     "eviction_offset",
 ]
@@ -70,15 +71,32 @@ class StoredOffset:
     leader_epoch: int | None
 
 
+class ReplayRule(Protocol):
+    """Identifies the events that a projection had passed before a reset."""
+
+    def covers(self, topic: str, partition: int, offset: int) -> bool:
+        """Return whether there may be such events from this offset on."""
+
+    def had_passed(
+        self, topic: str, partition: int, event: IncomingEvent, head: int | None
+    ) -> bool:
+        """Judge an event. `head` is its entity's last sequence number then, if it had one."""
+
+
 @dataclass(frozen=True, slots=True)
 class PartitionOwnership:
-    """A worker's permission to advance a partition's offset, until another worker claims it."""
+    """A worker's permission to advance a partition's offset, until another worker claims it.
+
+    Attributes:
+        replays: None if no reset has undone any event. Only a reset changes it.
+    """
 
     key: PartitionKey
     epoch: int
     next_offset: int
     topic_id: str
     leader_epoch: int | None
+    replays: ReplayRule | None = field(default=None, compare=False)
 
 
 class AppliedEvents:

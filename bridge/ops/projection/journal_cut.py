@@ -160,26 +160,22 @@ class JournalCut:
     def _later_records(
         self, spool: EventSpool, ledger: ParkedLedger
     ) -> Iterator[tuple[bytes, int, str, int]]:
-        """Yield the records after the cut, and check that each earlier one has a row."""
+        """Yield the records after the cut. Note each earlier one, and check that it has a row."""
         for record in read_records(self._brokers.settings, self._spans(), progress=self._progress):
             if record.key is None or record.sequence_nr is None:
                 continue
             key, log = (record.key, record.sequence_nr), self._logs.get(record[:2])
             if log is None or record.offset >= log.end:
                 yield *key, record.topic, record.late
-            elif not spool.has_row(key) and not ledger.has_lost(_text(key[0]), key[1]):
+            elif spool.has_row(key):
+                spool.add_earlier(key, record.topic, record.partition, record.offset, record.late)
+            elif not self._accepts_loss and not ledger.has_lost(_text(key[0]), key[1]):
                 raise self._incomplete(f"it lacks event {_shown(key)} of topic {record.topic}")
 
     def _spans(self) -> OffsetRanges:
         found = self._brokers.topics.identities(self._topic_of.values())
         counts = {name: topic.partitions for name, topic in found.items()}
-        spans = read_offset_ranges(self._brokers.settings, counts)
-        if not self._accepts_loss:
-            return spans
-        return {
-            tp: (self._logs[tp].end if tp in self._logs else start, end)
-            for tp, (start, end) in spans.items()
-        }
+        return read_offset_ranges(self._brokers.settings, counts)
 
     def _add_events(self, spool: EventSpool) -> None:
         config, name = self._config, self._name

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from functools import partial
 from itertools import groupby, islice
 from typing import TypeVar
@@ -22,10 +23,12 @@ from bridge.kafka.record_formats import payload_decoder
 from bridge.logs import get_logger
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.projection.journal_cut import JournalCut
+from bridge.ops.projection.replays import JournalReplays
 from bridge.ops.projection.spool import EventSpool
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, new_mark
 from bridge.projections.repairs import Repairs
+from bridge.projections.replays import replays_of
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import PartitionStart
@@ -116,7 +119,11 @@ class Rebuild:
             raise self._taken_over()
 
     async def _apply(self, journal: str, spool: EventSpool, progress: ProgressCallback) -> None:
-        claim: PartitionOwnership | None = await self._claim((JOURNAL_PREFIX + journal, 0))
+        replays = replays_of(await self._store.stored(self._name))
+        claim: PartitionOwnership | None = replace(
+            await self._claim((JOURNAL_PREFIX + journal, 0)),
+            replays=replays and JournalReplays(replays, self._cut.logs, spool),
+        )
         while claim is not None and claim.next_offset < 0:
             progress(f"applying {journal}", spool.count + claim.next_offset, spool.count)
             records = spool.records(claim.next_offset, self._applier.fetch_records)

@@ -20,6 +20,9 @@ CREATE TABLE events (
     record BLOB, UNIQUE (pid, seq));
 CREATE TABLE later (
     pid BLOB, seq INTEGER, topic TEXT, late INTEGER, PRIMARY KEY (pid, seq, topic)) WITHOUT ROWID;
+CREATE TABLE earlier (
+    pid BLOB, seq INTEGER, topic TEXT, part INTEGER, at INTEGER, late INTEGER,
+    PRIMARY KEY (pid, seq, topic)) WITHOUT ROWID;
 CREATE TABLE ordered (event INTEGER);
 """
 
@@ -127,6 +130,18 @@ class EventSpool(TempDatabase):
     def add_later(self, records: Iterable[tuple[bytes, int, str, int]]) -> None:
         """Add the key, topic and lateness of records that the workers will read."""
         self._insert("INSERT OR IGNORE INTO later VALUES (?, ?, ?, ?)", records)
+
+    def add_earlier(
+        self, key: EventKey, topic: str, partition: int, offset: int, late: int
+    ) -> None:
+        """Add a record before the cut, unless it repeats one."""
+        values = (*key, topic, partition, offset, late)
+        self._rows("INSERT OR IGNORE INTO earlier VALUES (?, ?, ?, ?, ?, ?)", values)
+
+    def earlier_record(self, key: EventKey, topic: str) -> tuple[int, int, int] | None:
+        """Return the partition, offset and lateness of an event's record, if it is retained."""
+        query = "SELECT part, at, late FROM earlier WHERE pid = ? AND seq = ? AND topic = ?"
+        return next(iter(self._rows(query, (*key, topic))), None)
 
     def put_in_order(self) -> None:
         """Drop the events that the workers will apply, and number the others."""

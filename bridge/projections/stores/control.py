@@ -16,6 +16,7 @@ from bridge.errors import SetupError
 
 __all__ = [
     "DeadLetter",
+    "EntityHistory",
     "PartitionFailure",
     "PartitionStart",
     "SkippedEvent",
@@ -52,6 +53,18 @@ class DeadLetter:
     error: str | None
     at_ms: int
     id: int = 0
+
+
+class EntityHistory(NamedTuple):
+    """What resets have kept of some entities.
+
+    Attributes:
+        heads: their last sequence numbers, counting dead letters.
+        unapplied: the events that were dead letters, and have never been applied.
+    """
+
+    heads: Mapping[EntityKey, int]
+    unapplied: Collection[tuple[EntityKey, int]]
 
 
 class WaitingEntity(NamedTuple):
@@ -119,8 +132,14 @@ class StoreControl(Protocol):
 
         It stores the tags, sets the offsets to `starts` with a higher epoch, and deletes all other
         offsets, the dedupe state, the dead letters and the failures. It waits for batches and
-        retries in flight, and excludes claims until it ends.
+        retries in flight, and excludes claims until it ends. It adds the rows of `plan_reset`, and
+        extends `history`.
         """
+
+    async def history(
+        self, projection: str, topics: Collection[str], entities: Collection[EntityKey]
+    ) -> EntityHistory:
+        """Return what resets have kept of these entities in any of these topics."""
 
     async def initialize(
         self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]

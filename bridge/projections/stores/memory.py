@@ -196,6 +196,12 @@ class MemoryStore:
             if name == projection and key.entity == entity
         }
 
+    def applied_of(self, projection: str) -> Iterator[tuple[str, EntityKey, int]]:
+        """Yield topic, entity and sequence number of a projection's heads and late events."""
+        for (name, topic, entity, *_), one in (self._heads | self._late).items():
+            if name == projection:
+                yield topic, entity, one.sequence_nr
+
     async def call_plain(
         self, tx: dict[Any, Any], function: Callable[[dict[Any, Any]], object]
     ) -> None:

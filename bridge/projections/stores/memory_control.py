@@ -1,7 +1,8 @@
 """The tags, failures and dead letters of a `MemoryStore`."""
 
 from bisect import insort
-from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from dataclasses import replace
 from itertools import count
@@ -9,9 +10,13 @@ from operator import attrgetter
 from typing import Any, Protocol
 
 from bridge.core.projection.offsets import EntityKey, PartitionKey, StoredOffset
+from bridge.envelope.inbound import Event
+from bridge.projections.rebuild_mark import JOURNAL_PREFIX
+from bridge.projections.replays import ResetPlan, plan_reset
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import (
     DeadLetter,
+    EntityHistory,
     PartitionFailure,
     PartitionStart,
     SkippedEvent,
@@ -44,6 +49,8 @@ class _Store(Protocol):
 
     def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]: ...
 
+    def applied_of(self, projection: str) -> Iterable[tuple[str, EntityKey, int]]: ...
+
 
 class MemoryControl:
     """Implements `StoreControl`. It takes no locks: a transaction is checked at its commit."""
@@ -55,6 +62,8 @@ class MemoryControl:
         self._failures: dict[PartitionKey, PartitionFailure] = {}
         self._letters: dict[tuple[str, EntityKey], list[DeadLetter]] = {}
         self._skipped: list[tuple[str, SkippedEvent]] = []
+        self._kept_heads: dict[str, dict[tuple[str, EntityKey], int]] = defaultdict(dict)
+        self._unapplied: dict[str, list[Event]] = defaultdict(list)
 
     def is_waiting(self, projection: str, entity: EntityKey) -> bool:
         """Return whether an entity has dead letters."""
@@ -73,10 +82,24 @@ class MemoryControl:
         with self._store.resetting(projection):
             async with self._store.transaction(lambda: None) as tx:
                 yield tx
-        self._store.restart(projection, starts)
+        plan = plan_reset(await self._store.stored(projection), starts)
+        self._extend_history(projection, plan)
+        self._store.restart(projection, {**starts, **plan.rows})
         self._topics[projection] = topics
         self._failures = {key: one for key, one in self._failures.items() if key[0] != projection}
         self._letters = {key: one for key, one in self._letters.items() if key[0] != projection}
+
+    async def history(
+        self, projection: str, topics: Collection[str], entities: Collection[EntityKey]
+    ) -> EntityHistory:
+        kept = self._kept_heads[projection]
+        found = [(kept[t, key], key) for t in topics for key in entities if (t, key) in kept]
+        unapplied = {
+            (entity_of(event), event.sequence_nr)
+            for event in self._unapplied[projection]
+            if event.topic in topics and entity_of(event) in entities
+        }
+        return EntityHistory({key: number for number, key in sorted(found)}, unapplied)
 
     async def initialize(
         self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
@@ -159,6 +182,25 @@ class MemoryControl:
                 if all(letter.event.sequence_nr > sequence_nr for letter in letters):
                     return True
         return False
+
+    def _extend_history(self, projection: str, plan: ResetPlan) -> None:
+        heads: dict[tuple[str, EntityKey], int] = {}
+        for topic, entity, number in self._store.applied_of(projection):
+            heads[topic, entity] = max(number, heads.get((topic, entity), number))
+
+        def is_passed(event: Event) -> bool:
+            topics = (event.topic, JOURNAL_PREFIX + event.journal)
+            head = max(heads.get((topic, entity_of(event)), -1) for topic in topics)
+            offset = plan.passed_again.get((event.topic, event.partition), 0)
+            return event.sequence_nr <= head or 0 <= event.offset < offset
+
+        queues = (queue for key, queue in self._letters.items() if key[0] == projection)
+        self._unapplied[projection] = [
+            *(event for event in self._unapplied[projection] if not is_passed(event)),
+            *(one.event for queue in queues for one in queue if not one.event.replayed),
+        ]
+        kept = self._kept_heads[projection]
+        kept |= {key: max(number, kept.get(key, number)) for key, number in heads.items()}
 
     def _is_first(self, projection: str, letter: DeadLetter) -> bool:
         queue = self._letters.get((projection, entity_of(letter.event)))

@@ -17,11 +17,13 @@ from typing import Any, Final
 from sqlalchemy import Row, Select, delete, func, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey
+from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
 from bridge.envelope.inbound import Event
+from bridge.projections.replays import REPLAY_PREFIX, plan_reset
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import (
     DeadLetter,
+    EntityHistory,
     PartitionFailure,
     PartitionStart,
     SkippedEvent,
@@ -29,9 +31,10 @@ from bridge.projections.stores.control import (
     WaitingEntity,
     entity_of,
 )
-from bridge.projections.stores.database import ReadModelDatabase
+from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase
 from bridge.projections.stores.dialects.base import HEAD, WAITING
 from bridge.projections.stores.errors import translate_errors
+from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
 from bridge.projections.stores.tables import matching
 
 __all__ = ["RESET_WAIT_S", "SqlControl", "lock_projection"]
@@ -85,7 +88,10 @@ class SqlControl:
 
         async def prepare(connection: AsyncConnection) -> None:
             await lock_projection(self._database, connection, projection)
-            await self._restart_offsets(connection, projection, starts)
+            stored = await self._fence(connection, projection)
+            plan = plan_reset(stored, starts)
+            await SqlHistory(self._database, connection, projection).extend(plan.passed_again)
+            await self._restart_offsets(connection, projection, stored, {**starts, **plan.rows})
             await self._store_topics(connection, projection, topics)
             for table in (tables.heads, tables.late, tables.dead_letters, tables.failures):
                 await connection.execute(delete(table).where(table.c.projection == projection))
@@ -95,13 +101,19 @@ class SqlControl:
             "resetting the projection", rows, prepare=prepare, lock_wait_s=RESET_WAIT_S
         )
 
+    async def history(
+        self, projection: str, topics: Collection[str], entities: Collection[EntityKey]
+    ) -> EntityHistory:
+        async with self._database.transaction("reading the state before a reset") as connection:
+            return await SqlHistory(self._database, connection, projection).read(topics, entities)
+
     async def initialize(
         self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
     ) -> None:
         async with self._database.locking("storing the offsets", _LOCK_WAIT_S) as connection:
             await lock_projection(self._database, connection, projection)
             if not await self._topics_with_offsets(connection, projection):
-                await self._restart_offsets(connection, projection, starts)
+                await self._restart_offsets(connection, projection, (), starts)
 
     async def end_rebuild(self, projection: str, mark: str) -> None:
         tables, offsets = self._tables, self._tables.offsets
@@ -271,7 +283,7 @@ class SqlControl:
                 topics: Collection[str] = {topic for tag in tags for topic in stored.get(tag, ())}
             else:
                 topics = await self._topics_with_offsets(connection, projection)
-            for topic in topics:
+            for topic in (topic for topic in topics if not topic.startswith(REPLAY_PREFIX)):
                 # The source comes before the entity in the key, so skip from one to the next.
                 key = PartitionKey(projection, topic, 0)
                 next_source = partial(self._database.dialect.next_source, connection, *key[:2])
@@ -295,20 +307,33 @@ class SqlControl:
         due = due.where(letters.c.sequence_nr <= sequence_nr).limit(1)
         return WAITING not in found or await connection.scalar(due) is None
 
+    async def _fence(
+        self, connection: AsyncConnection, projection: str
+    ) -> dict[tuple[str, int], StoredOffset]:
+        """Wait for the batches in flight, end all claims, and return the offsets."""
+        offsets = self._tables.offsets
+        is_own = offsets.c.projection == projection
+        await connection.execute(update(offsets).where(is_own).values(epoch=offsets.c.epoch + 1))
+        return {
+            (row.topic, row.partition): StoredOffset(
+                row.epoch, row.next_offset, row.topic_id.replace(COMMITTED_EARLY, ""), None
+            )
+            for row in await connection.execute(select(offsets).where(is_own))
+        }
+
     async def _restart_offsets(
         self,
         connection: AsyncConnection,
         projection: str,
+        stored: Collection[tuple[str, int]],
         starts: Mapping[tuple[str, int], PartitionStart],
     ) -> None:
         offsets = self._tables.offsets
-        is_own = offsets.c.projection == projection
-        await connection.execute(update(offsets).where(is_own).values(epoch=offsets.c.epoch + 1))
         # Rows are updated in place: a claim that waits for one must find it afterwards.
-        for row in (await connection.execute(select(offsets).where(is_own))).all():
-            if (row.topic, row.partition) not in starts:
-                is_row = matching(offsets, topic=row.topic, partition=row.partition)
-                await connection.execute(delete(offsets).where(is_own, *is_row))
+        for partition in stored:
+            if partition not in starts:
+                is_row = matching(offsets, **PartitionKey(projection, *partition)._asdict())
+                await connection.execute(delete(offsets).where(*is_row))
         restart = self._upsert(offsets, ["next_offset", "topic_id", "leader_epoch"])
         for partition, (topic_id, offset) in starts.items():
             start = {"epoch": 1, "next_offset": offset, "topic_id": topic_id, "leader_epoch": None}
@@ -375,7 +400,7 @@ def _letter_row(projection: str, letter: DeadLetter) -> dict[str, object]:
         "content_type": event.content_type,
         "tags": event.tags,
         "timestamp_ms": event.timestamp_ms,
-        "metadata": dict(event.metadata),
+        "metadata": {**event.metadata, **({REPLAYED_KEY: "true"} if event.replayed else {})},
         "journal": event.journal,
         "late": event.late,
     }
@@ -396,6 +421,7 @@ def _letter_row(projection: str, letter: DeadLetter) -> dict[str, object]:
 def _letter(row: Row[Any]) -> DeadLetter:
     attributes = json.loads(row.attributes)
     attributes["tags"] = tuple(attributes["tags"])
+    attributes["replayed"] = attributes["metadata"].pop(REPLAYED_KEY, None) is not None
     attributes["metadata"] = MappingProxyType(attributes["metadata"])
     event = Event(
         persistence_id=row.entity.decode(),

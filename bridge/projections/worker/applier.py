@@ -70,6 +70,7 @@ class Applier:
         pause: waits for the given milliseconds, and returns True if partitions are being revoked.
         before_drop: called with each record that counts as a duplicate; may raise to stop.
         is_releasing: whether partitions are being revoked.
+        is_relayed: see `BatchBuilder`.
 
     Attributes:
         fetch_records: how many records to fetch next.
@@ -84,6 +85,7 @@ class Applier:
         decoder: PayloadDecoder | None = None,
         before_drop: Callable[[InboundRecord], None] = lambda _: None,
         is_releasing: Callable[[], bool] = bool,
+        is_relayed: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._slow_s = slow_s(projection.timeout_s)
         self._slow: BridgeError | None = None
@@ -92,7 +94,12 @@ class Applier:
         self._projection = projection
         self._store = projection.store
         self._batches = BatchBuilder(
-            projection, subscription, self._observer, decoder or PayloadDecoder(), before_drop
+            projection,
+            subscription,
+            self._observer,
+            decoder or PayloadDecoder(),
+            before_drop,
+            is_relayed,
         )
         self._deliverer = Deliverer(projection, on_slow=self._note_slow)
         self._pause = pause
@@ -138,12 +145,12 @@ class Applier:
         retries, turn_ends_s = self._failures.retries[claim.key], now_s() + TURN_S
         rest = list(records)
         # One look-up serves all batches, as long as each commits whole.
-        ahead: EventBatch | None = await self._build(claim.key, rest)
+        ahead: EventBatch | None = await self._build(claim, rest)
         while rest:
             if await self._pause((retries.resume_s - now_s()) * 1000):
                 return None
             chunk, retries.next_size = rest[: self._batch_size(retries, rest)], 0
-            events = ahead or await self._build(claim.key, chunk)
+            events = ahead or await self._build(claim, chunk)
             batch = events.between(chunk[0].offset, chunk[-1].offset + 1)
             try:
                 progress = await self._apply_batch(claim, chunk, batch)
@@ -196,9 +203,11 @@ class Applier:
 
     # --- one batch ---------------------------------------------------------------------------
 
-    async def _build(self, key: PartitionKey, records: Sequence[InboundRecord]) -> EventBatch:
-        given_up = self._failures.retries[key].given_up
-        return await self._batches.build(key, records, given_up and given_up[0])
+    async def _build(
+        self, claim: PartitionOwnership, records: Sequence[InboundRecord]
+    ) -> EventBatch:
+        given_up = self._failures.retries[claim.key].given_up
+        return await self._batches.build(claim, records, given_up and given_up[0])
 
     async def _apply_batch(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch

@@ -14,6 +14,7 @@ from bridge.kafka.record_formats import payload_decoder
 from bridge.kafka.state.cursors import latest_cursors
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.claimer import PartitionClaimer
+from bridge.projections.worker.foreign_topics import is_relayed
 from bridge.projections.worker.loop import Worker
 from bridge.projections.worker.ports import WorkerObserver
 from bridge.projections.worker.switch_barrier import SwitchBarrier
@@ -41,6 +42,10 @@ def assemble_worker(
         name = cursor_topic_name(config.app, subscription.journal_of(topic))
         return latest_cursors(settings, topics, name)
 
+    def has_relay(topic: str) -> bool:
+        journal = subscription.journal_of(topic)
+        return is_relayed(config, journal, brokers, cursors_of(topic), topic)
+
     return Worker(
         projection,
         subscription,
@@ -50,6 +55,7 @@ def assemble_worker(
         observer,
         payload_decoder(config),
         SwitchBarrier(projection, cursors_of),
+        has_relay,
     )
 
 

@@ -2,17 +2,28 @@
 
 import asyncio
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from bridge.core.projection.offsets import AppliedEvents, EntityKey, IncomingEvent, PartitionKey
+from bridge.core.projection.offsets import (
+    AppliedEvents,
+    EntityKey,
+    IncomingEvent,
+    PartitionKey,
+    PartitionOwnership,
+    ReplayRule,
+)
 from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
 from bridge.logs import get_logger
+from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.control import require_control
 from bridge.projections.worker.ports import WorkerObserver
 
 __all__ = ["BatchBuilder", "BatchItem", "EventBatch", "index_of", "log_fields"]
@@ -73,6 +84,8 @@ class BatchBuilder:
 
     Args:
         before_drop: called with each record that counts as a duplicate; may raise to stop.
+        is_relayed: whether a topic gets a journal's events, so that the records of Debezium and
+            other services there may be skipped; blocks.
     """
 
     def __init__(
@@ -82,12 +95,14 @@ class BatchBuilder:
         observer: WorkerObserver,
         decoder: PayloadDecoder,
         before_drop: Callable[[InboundRecord], None],
+        is_relayed: Callable[[str], bool],
     ) -> None:
         self._store = projection.store
         self._subscription = subscription
         self._observer = observer
         self._decoder = decoder
         self._before_drop = before_drop
+        self._is_relayed = is_relayed
         self._with_connector_records: set[PartitionKey] = set()
 
     async def load_schemas(self, records: Sequence[InboundRecord]) -> None:
@@ -96,14 +111,17 @@ class BatchBuilder:
             await asyncio.to_thread(self._decoder.load, unknown)
 
     async def build(
-        self, key: PartitionKey, records: Sequence[InboundRecord], given_up: int | None
+        self, claim: PartitionOwnership, records: Sequence[InboundRecord], given_up: int | None
     ) -> EventBatch:
         """Drop duplicates, and events that the projection takes from another topic.
 
         Args:
             given_up: the offset of an event that has used up its attempts.
         """
-        items, malformed = self._decoded(key, records)
+        key, replays = claim.key, claim.replays
+        items, malformed = await self._decoded(key, records)
+        if replays and items and replays.covers(key.topic, key.partition, items[0].seen.offset):
+            items = await self._with_replays(key, replays, items)
         entities = {item.seen.key for item in items}
         known = await self._store.known(key, entities) if entities else AppliedEvents({}, ())
         batch, waiting = EventBatch([], [], malformed), set(known.waiting)
@@ -120,7 +138,7 @@ class BatchBuilder:
             _log.warning("repetitions_dropped", number=dropped, **log_fields(key, records[0]))
         return batch
 
-    def _decoded(
+    async def _decoded(
         self, key: PartitionKey, records: Sequence[InboundRecord]
     ) -> tuple[list[BatchItem], tuple[int, MalformedRecordError] | None]:
         items: list[BatchItem] = []
@@ -133,6 +151,8 @@ class BatchBuilder:
                     return items, (record.offset, e)
                 # It lacks the type and sequence number of an event.
                 if key not in self._with_connector_records:
+                    if not await asyncio.to_thread(self._is_relayed, key.topic):
+                        return items, (record.offset, _foreign_topic(journal))
                     self._with_connector_records.add(key)
                     _log.warning("connector_records_skipped", **log_fields(key, record))
                 continue
@@ -141,6 +161,38 @@ class BatchBuilder:
                 seen = _new(IncomingEvent, (entity, event.sequence_nr, event.late, event.offset))
                 items.append(_new(BatchItem, (event, seen)))
         return items, None
+
+    async def _with_replays(
+        self, key: PartitionKey, rule: ReplayRule, items: Sequence[BatchItem]
+    ) -> list[BatchItem]:
+        """Flag the events that were applied before a reset."""
+        control = require_control(self._store, "a projection that was reset")
+        entities: dict[str, set[EntityKey]] = defaultdict(set)
+        for event, seen in items:  # a batch from a journal has several topics
+            entities[event.topic].add(seen.key)
+        journal = JOURNAL_PREFIX + items[0].event.journal
+        histories = {
+            topic: await control.history(key.projection, (topic, journal), wanted)
+            for topic, wanted in entities.items()
+        }
+
+        def is_replayed(event: Event, seen: IncomingEvent) -> bool:
+            heads, unapplied = histories[event.topic]
+            return (seen.key, seen.sequence_nr) not in unapplied and rule.had_passed(
+                event.topic, event.partition, seen, heads.get(seen.key)
+            )
+
+        return [
+            item._replace(event=replace(item.event, replayed=True)) if is_replayed(*item) else item
+            for item in items
+        ]
+
+
+def _foreign_topic(journal: str) -> MalformedRecordError:
+    return MalformedRecordError(
+        f"Debezium or another service wrote it, and the relay of journal {journal} has not written "
+        "to this topic or taken it over; check topics.name, or run `bridge cut-over` first"
+    )
 
 
 def index_of(records: Sequence[InboundRecord], offset: int) -> int:

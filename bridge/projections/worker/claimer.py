@@ -9,6 +9,7 @@ from bridge.core.projection.offsets import PartitionKey, PartitionOwnership, Sto
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.projections.rebuild_mark import events_left
+from bridge.projections.replays import replays_of
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.control import PartitionStart, require_control
@@ -65,12 +66,14 @@ class PartitionClaimer:
         ranges = await asyncio.to_thread(self._logs.ranges, existing)
         stored = await self._stored_unless_rebuilding()
         try:
-            return {
+            claims = {
                 tp: await self._claim(tp, identities[tp[0]], ranges[tp], first=tp not in stored)
                 for tp in existing
             }
         finally:  # a rebuild that has begun meanwhile voids the claims, and explains their errors
-            await self._stored_unless_rebuilding()
+            stored = await self._stored_unless_rebuilding()
+        replays = replays_of(stored)
+        return {tp: replace(claim, replays=replays) for tp, claim in claims.items()}
 
     async def ranges(self, topics: Iterable[TopicIdentity]) -> Mapping[PartitionId, LogRange]:
         """Return the first offset and the high watermark of all partitions."""

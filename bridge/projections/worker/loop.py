@@ -58,6 +58,7 @@ class Worker:
         observer: WorkerObserver | None = None,
         decoder: PayloadDecoder | None = None,
         barrier: SwitchBarrier | None = None,
+        is_relayed: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._error: BridgeError | None = None
         self._releasing = asyncio.Event()
@@ -76,6 +77,7 @@ class Worker:
             decoder,
             self._barrier.require_duplicate,
             self._releasing.is_set,
+            is_relayed,
         )
         self.blocking_call = self._applier.blocking_call
         self._foreign_stores = ForeignStoreWatch(projection, consumer)

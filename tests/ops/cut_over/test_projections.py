@@ -1,0 +1,66 @@
+"""Projections on Debezium's topics, before and after a cut-over."""
+
+import pytest
+
+from bridge.config import load_config
+from bridge.errors import OperatorError
+from bridge.kafka.acl.errors import AclError
+from bridge.projections import MemoryStore, Projection
+from bridge.projections.worker import foreign_topics
+from tests.logs.capture import capture_logs
+from tests.projections.shop import catch_up
+
+
+def _project(outbox):
+    """Run a new projection until it has caught up, and return the ids of its entities."""
+    applied = []
+
+    async def apply(event, _tx):
+        applied.append(event.persistence_id)
+
+    projection = Projection(
+        "totals", ["order"], apply, MemoryStore(), attempts=1, on_error="dead_letter"
+    )
+    catch_up(projection, load_config(outbox.bridge.config, {}))
+    return sorted(applied)
+
+
+def _assert_stops(outbox):
+    with pytest.raises(OperatorError, match=r"offset 0\).*has not written to this topic.*cut-over"):
+        _project(outbox)
+
+
+def test_the_connectors_records_stop_a_projection_until_the_cut_over(deleting):
+    deleting.bridge.call("init")
+    deleting.connector_publishes(deleting.write("adada"))
+    _assert_stops(deleting)
+
+    assert deleting.counts() == {"records": 5, "published": 5}
+    assert _project(deleting) == []
+
+    deleting.another_service_publishes("ad")
+    deleting.write("ad")
+    deleting.drain()
+    with capture_logs() as logs:
+        assert _project(deleting) == ["a", "d"]
+    assert [entry["event"] for entry in logs].count("connector_records_skipped") == 2
+
+
+@pytest.mark.extended
+def test_a_relay_that_has_not_written_to_the_topic_is_not_enough(deleting, monkeypatch):
+    events = deleting.write("adada")
+    deleting.bridge.call("init")
+    assert deleting.drain().code == 0
+    deleting.connector_publishes(events)
+    _assert_stops(deleting)
+
+    def deny(*_):
+        raise AclError("denied")
+
+    with monkeypatch.context() as patch:  # it cannot know whether there was a cut-over
+        patch.setattr(foreign_topics, "read_parked", deny)
+        assert _project(deleting) == []
+
+    deleting.write("a")
+    deleting.drain()
+    assert _project(deleting) == ["a"]
