@@ -14,6 +14,7 @@ import pytest
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.errors import OperatorError
+from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections import Projection, SqlStore
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.control import entity_of
@@ -41,6 +42,31 @@ async def main(url, app, servers):
 
 asyncio.run(main(*sys.argv[1:]))
 """
+_FAILS_AT_4 = _RELEASED_WORKER.replace(
+    "    await tx.", "    1 / (event.sequence_nr - 4)\n    await tx."
+).replace("SqlStore(url)", 'SqlStore(url), attempts=1, on_error="dead_letter"')
+_RELEASED_RETRY = """
+from bridge.projections.repairs import Repairs
+from bridge.projections.stores.control import entity_of
+
+async def retry(url):
+    async with SqlStore(url) as store:
+        repairs = Repairs(Projection("totals", ["orders"], apply, store), "ada")
+        [(first, _)] = await repairs.control.waiting("totals")
+        await repairs.retry(entity_of(first.event))
+
+asyncio.run(retry(sys.argv[1]))
+"""
+
+_WITH_DEAD_LETTERS = list(product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0.3.0"]))
+"""Version 0.1.0 has neither dead letters nor read models in MariaDB."""
+
+
+def _cases(extended, others):
+    """Run a test for pairs of a database and a release, of which `others` are slow."""
+    marks = dict.fromkeys(others, pytest.mark.slow) | dict.fromkeys(extended, pytest.mark.extended)
+    cases = [pytest.param(*case, marks=mark) for case, mark in marks.items()]
+    return pytest.mark.parametrize(("kind", "released"), cases, indirect=["released"])
 
 
 def _start(code, model, shop, script=_RELEASED_WORKER):
@@ -75,14 +101,9 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
     assert set(released_schema) < set(model.run("SELECT sql FROM sqlite_master"))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("kind", "released"),
-    [
-        *product(["sqlite", "psycopg"], ["0.1.0", "0.2.0", "0.3.0"]),
-        *product(["mariadb"], ["0.2.0", "0.3.0"]),
-    ],
-    indirect=["released"],
+@_cases(
+    extended=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "0.3.0")],
+    others=[("sqlite", "0.1.0"), *_WITH_DEAD_LETTERS],
 )
 def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, tmp_path, request):
     model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
@@ -104,19 +125,13 @@ def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, t
     assert model.applied() == list(range(1, 31))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("released", ["0.2.0", "0.3.0"], indirect=True)  # 0.1.0 lacks dead letters
-@pytest.mark.parametrize("kind", ["sqlite", "psycopg", "mariadb"])
+@_cases(extended=[("mariadb", "0.2.0"), ("psycopg", "0.3.0")], others=_WITH_DEAD_LETTERS)
 def test_released_dead_letters_hold_their_entity_and_are_retried(
     kind, released, kafka, app, tmp_path, request
 ):
     model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
-    script = _RELEASED_WORKER.replace(
-        "    await tx.", "    1 / (event.sequence_nr - 4)\n    await tx."
-    )
-    script = script.replace("SqlStore(url)", 'SqlStore(url), attempts=1, on_error="dead_letter"')
     shop.publish(numbers("anna", 1, 6))
-    assert _start(released, model, shop, script).wait() == 0
+    assert _start(released, model, shop, _FAILS_AT_4).wait() == 0
     shop.publish(numbers("anna", 5, 9))
     projection = Projection("totals", ["orders"], apply, SqlStore(model.url))
     catch_up(projection, shop.config)
@@ -131,6 +146,44 @@ def test_released_dead_letters_hold_their_entity_and_are_retried(
 
     asyncio.run(retry())
     assert model.run("SELECT n FROM applied") == list(range(1, 10))
+
+
+@_cases(extended=[("psycopg", "0.3.0")], others=_WITH_DEAD_LETTERS)
+def test_a_reset_knows_what_the_released_code_has_applied(
+    kind, released, kafka, app, tmp_path, request
+):
+    model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
+    flags = []
+
+    async def note(event, _tx):
+        if event.sequence_nr == 2:
+            flags.append(event.replayed)
+            raise ValueError
+
+    async def record(event, _tx):
+        flags.append((event.sequence_nr, event.replayed))
+
+    async def reset():
+        topics = await asyncio.to_thread(SubscribedTopics, projection, shop.config)
+        async with projection.store:
+            await Repairs(projection, "ada").reset(topics.by_tag, topics.starts())
+
+    projection = Projection("totals", ["orders"], record, SqlStore(model.url))
+    shop.publish(numbers("anna", 1, 5))
+    assert _start(released, model, shop, _FAILS_AT_4).wait() == 0
+    asyncio.run(reset())
+    catch_up(projection, shop.config)
+    assert flags == [(1, True), (2, True), (3, True), (4, False), (5, False)]
+
+    # The released code goes on beside the rows of a reset, and with a dead letter that is a replay.
+    flags.clear()
+    asyncio.run(reset())
+    catch_up(replace(projection, handler=note, attempts=1, on_error="dead_letter"), shop.config)
+    assert set(flags) == {True}
+    shop.publish(numbers("anna", 6, 6))
+    model.run("DELETE FROM applied")
+    assert _start(released, model, shop, _RELEASED_WORKER + _RELEASED_RETRY).wait() == 0
+    assert model.applied() == [2, 3, 4, 5, 6]
 
 
 @pytest.mark.slow
