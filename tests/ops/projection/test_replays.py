@@ -65,7 +65,7 @@ def test_running_workers_send_no_mail_twice(site: Site) -> None:
     [
         ("psycopg", True),
         pytest.param("mariadb", False, marks=pytest.mark.extended),
-        pytest.param("memory", False, marks=pytest.mark.extended),
+        pytest.param("memory", False, marks=pytest.mark.slow),
     ],
 )
 def test_rebuilds_from_the_journal_send_each_mail_once(
