@@ -1,7 +1,8 @@
 """An asyncio engine of SQLAlchemy whose statements run on Django's connections.
 
-It adapts a blocking driver as aiosqlite and SQLAlchemy's adapter for it do: each call that waits
-for the database runs on the connection's thread, while the calling greenlet awaits it.
+Each call that waits for the database runs on the connection's thread, while the calling greenlet
+awaits it. SQLAlchemy has no public interface for such a driver: `await_only` and
+`_async_soft_close` are internal, so pyproject.toml bounds its version.
 """
 
 from collections import deque
@@ -86,29 +87,32 @@ class _Connection:
     """A DBAPI connection. Its other attributes are the driver's; those in use do no I/O."""
 
     def __init__(self, thread: ConnectionThread) -> None:
-        # `_conn` and `_execute` are aiosqlite's names, which the store's SQLite dialect uses.
-        vars(self).update(thread=thread, _conn=thread.driver, _execute=thread.run)
+        vars(self).update(thread=thread)
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._conn, name)
+        return getattr(self.thread.driver, name)
 
     def __setattr__(self, name: str, value: object) -> None:
-        setattr(self._conn, name, value)
+        setattr(self.thread.driver, name, value)
 
     def __delattr__(self, name: str) -> None:
-        del vars(self._conn)[name]  # mysqlclient refuses `delattr`
+        del vars(self.thread.driver)[name]  # mysqlclient refuses `delattr`
 
     def cursor(self) -> "_Cursor":
         return _Cursor(self.thread)
 
     def commit(self) -> None:
-        await_only(self.thread.run(self._conn.commit))
+        await_only(self.thread.run(self.thread.driver.commit))
 
     def rollback(self) -> None:
-        await_only(self.thread.run(self._conn.rollback))
+        await_only(self.thread.run(self.thread.driver.rollback))
 
     def close(self) -> None:
         await_only(self.thread.close())
+
+    async def set_authorizer(self, authorizer: object) -> None:
+        """Call this method of `sqlite3`, for the guard of a transaction."""
+        await self.thread.run(self.thread.driver.set_authorizer, authorizer)
 
 
 class _Cursor:

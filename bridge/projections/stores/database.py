@@ -291,10 +291,8 @@ async def _autocommits(connection: AsyncConnection) -> bool:
     raw = await connection.get_raw_connection()
     if connection.dialect.detect_autocommit_setting(raw):
         return True
-    if connection.dialect.name != "sqlite":
-        return False
-    driver = await _driver(connection)  # Python 3.12's flag must be read on the connection's thread
-    return await driver._execute(getattr, driver._conn, "autocommit", None) is True
+    is_sqlite = connection.dialect.name == "sqlite"
+    return is_sqlite and await connection.run_sync(SqliteStoreDialect.ignores_rollback)
 
 
 async def _is_behind_pooler(connection: AsyncConnection) -> bool:

@@ -2,10 +2,10 @@
 
 import sqlite3
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any
 
-from sqlalchemy import Executable, Table
+from sqlalchemy import Connection, Executable, Table
 from sqlalchemy.dialects.sqlite import insert
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -44,14 +44,29 @@ class _SqliteGuard(TransactionGuard):
         return sqlite3.SQLITE_OK if verb == "ROLLBACK" else sqlite3.SQLITE_DENY
 
     async def _set_authorizer(self, authorizer: object) -> None:
-        driver = self._driver  # aiosqlite has a method for this only from 0.22 on
-        await driver._execute(driver._conn.set_authorizer, authorizer)
+        driver = self._driver
+        if hasattr(driver, "set_authorizer"):
+            await driver.set_authorizer(authorizer)
+        else:  # aiosqlite 0.20 and 0.21
+            await driver._execute(driver._conn.set_authorizer, authorizer)
 
 
 class SqliteStoreDialect(StoreDialect):
     """Implements `StoreDialect` for aiosqlite."""
 
     guard = _SqliteGuard
+
+    @staticmethod
+    def ignores_rollback(connection: Connection) -> bool:
+        """Detect `autocommit=True` of Python 3.12 by its effect; aiosqlite hides the attribute."""
+        with closing(connection.connection.cursor()) as cursor:
+            cursor.execute("SAVEPOINT bridge_probe")
+            connection.connection.rollback()
+            try:
+                cursor.execute("RELEASE bridge_probe")
+            except sqlite3.OperationalError:  # the rollback has removed it
+                return False
+        return True
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         driver: Any = (await connection.get_raw_connection()).driver_connection
