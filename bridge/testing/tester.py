@@ -39,7 +39,7 @@ _KEY = PartitionKey("bridge.testing", TOPIC, 0)
 
 
 def make_events(
-    persistence_id: str | UUID,
+    persistence_id: str | int | UUID,
     *events: Model | writer.Event,
     after: int = 0,
     replayed: bool = False,

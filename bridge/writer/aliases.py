@@ -3,6 +3,9 @@
 pydantic writes a field under its serialization alias, looks for it under its validation alias, and
 takes the default if the two differ. The keys are moved in the data rather than in the schema,
 because a nested model is validated by its own class.
+
+Only pydantic's core schema has the aliases of all nested types, such as those that a generator
+gives a plain dataclass. A minor release may change it, so pyproject.toml bounds the version.
 """
 
 import json

@@ -19,7 +19,7 @@ _DUPLICATE_ENTRY = 1062
 
 def append(
     target: SyncTarget,
-    persistence_id: str | UUID,
+    persistence_id: str | int | UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -36,7 +36,8 @@ def append(
     Args:
         target: a connection or session of SQLAlchemy, or a connection of psycopg 3 or Django, to
             the journal's database. Its statements must not commit by themselves.
-        persistence_id: the entity's id: a UUID, or 1 to 255 characters, none of them NUL.
+        persistence_id: the entity's id: 1 to 255 characters, none of them NUL. An integer or a
+            UUID names the same entity as its string.
         events: stored in this order, with consecutive sequence numbers.
         expected_sequence_nr: the entity's last sequence number as the caller knows it, or 0 for a
             new entity. None appends after the current last event; a concurrent append can still
@@ -63,7 +64,7 @@ def append(
 
 async def append_async(
     target: AsyncTarget,
-    persistence_id: str | UUID,
+    persistence_id: str | int | UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,

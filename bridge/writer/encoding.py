@@ -1,14 +1,17 @@
 """Validate events and encode them as rows of `bridge_events`."""
 
+import datetime
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from decimal import Decimal
 from functools import lru_cache
 from typing import TypedDict
 from uuid import UUID
 
 from pydantic import PydanticUserError
+from pydantic_core import to_jsonable_python
 
 from bridge.logs import get_logger
 from bridge.writer.checks import (
@@ -19,7 +22,8 @@ from bridge.writer.checks import (
     check_text,
 )
 from bridge.writer.errors import InvalidEventError
-from bridge.writer.events import BIGINT_MAX, TAGS_MAX, Event, is_model_class
+from bridge.writer.events import BIGINT_MAX, NAME_MAX_CHARACTERS, TAGS_MAX, Event, is_model_class
+from bridge.writer.lazy_strings import is_lazy_string
 from bridge.writer.models import codec_of
 
 __all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
@@ -62,9 +66,21 @@ def _located(where: str, index: int | None) -> Iterator[None]:
 
 def check_id(call: str, persistence_id: object) -> str:
     """Return a persistence id as it is stored. Raises InvalidEventError, which names `call`."""
-    given = str(persistence_id) if isinstance(persistence_id, UUID) else persistence_id
     with _located(call, None):
-        return check_name("persistence_id", "persistence id", given)
+        return check_name("persistence_id", "persistence id", _id_string(persistence_id))
+
+
+def _id_string(given: object) -> str:
+    if isinstance(given, str):
+        return given
+    if isinstance(given, UUID):
+        return str(given)
+    if not isinstance(given, int) or isinstance(given, bool):
+        why = f"persistence id is {type(given).__name__}, not str, int or UUID"
+        raise FaultError("persistence_id", why)
+    if abs(given) >= 10**NAME_MAX_CHARACTERS:  # `str` has a limit too
+        raise FaultError("persistence_id", f"persistence id has over {NAME_MAX_CHARACTERS} digits")
+    return str(int(given))
 
 
 def check_append(persistence_id: object, expected: object, count: int) -> str:
@@ -141,6 +157,8 @@ def _payload(payload: object) -> tuple[bytes, str]:
         return _model_json(payload), "application/json"
     if isinstance(payload, Mapping):
         return _json(dict(payload)), "application/json"
+    if is_lazy_string(payload):
+        return _payload(str(payload))
     raise FaultError(
         "payload",
         f"payload is {type(payload).__name__}",
@@ -155,7 +173,7 @@ def _model_json(payload: object) -> bytes:
     try:
         codec = codec_of(model)
         values = codec.dump(payload)
-    except (ValueError, PydanticUserError) as error:
+    except (ValueError, RecursionError, PydanticUserError) as error:
         # Not chained: pydantic's message quotes the payload.
         raise FaultError(
             "payload",
@@ -186,7 +204,13 @@ def _utf8(text: str) -> bytes:
 
 def _json(payload: object) -> bytes:
     try:
-        text = json.dumps(payload, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        text = json.dumps(
+            payload,
+            ensure_ascii=False,
+            allow_nan=False,
+            separators=(",", ":"),
+            default=_json_string,
+        )
     except (TypeError, ValueError, RecursionError) as error:
         raise FaultError(
             "payload",
@@ -195,6 +219,15 @@ def _json(payload: object) -> bytes:
         ) from error
     _require_string_keys(payload)
     return _utf8(text)
+
+
+def _json_string(value: object) -> object:
+    """Write a value that JSON lacks as a model's field is written, so that a model can read it."""
+    if isinstance(value, UUID | Decimal | datetime.date | datetime.time | datetime.timedelta):
+        return to_jsonable_python(value)
+    if is_lazy_string(value):
+        return str(value)
+    raise TypeError(f"{type(value).__name__} is not JSON serializable")
 
 
 def _require_string_keys(payload: object) -> None:

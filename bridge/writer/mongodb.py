@@ -27,7 +27,7 @@ _WAIT_MS = 30_000
 
 def append(
     target: Database[Any],
-    persistence_id: str | UUID,
+    persistence_id: str | int | UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,

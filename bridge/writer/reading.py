@@ -52,7 +52,11 @@ class RecordedEvent:
 
 
 def read_events(
-    target: SyncTarget, persistence_id: str | UUID, *, after: int = 0, schema: str | None = None
+    target: SyncTarget,
+    persistence_id: str | int | UUID,
+    *,
+    after: int = 0,
+    schema: str | None = None,
 ) -> list[RecordedEvent]:
     """Return the events of one entity that the caller's transaction sees, in order.
 
@@ -69,7 +73,7 @@ def read_events(
 
 
 def last_sequence_nr(
-    target: SyncTarget, persistence_id: str | UUID, *, schema: str | None = None
+    target: SyncTarget, persistence_id: str | int | UUID, *, schema: str | None = None
 ) -> int:
     """Return an entity's last sequence number, or 0 if it has no events. See `read_events`."""
     stored_id = check_id("last_sequence_nr", persistence_id)
@@ -77,7 +81,11 @@ def last_sequence_nr(
 
 
 async def read_events_async(
-    target: AsyncTarget, persistence_id: str | UUID, *, after: int = 0, schema: str | None = None
+    target: AsyncTarget,
+    persistence_id: str | int | UUID,
+    *,
+    after: int = 0,
+    schema: str | None = None,
 ) -> list[RecordedEvent]:
     """Run `read_events` on an asyncio connection or session."""
     read = partial(_read, check_id("read_events", persistence_id), after)
@@ -85,7 +93,7 @@ async def read_events_async(
 
 
 async def last_sequence_nr_async(
-    target: AsyncTarget, persistence_id: str | UUID, *, schema: str | None = None
+    target: AsyncTarget, persistence_id: str | int | UUID, *, schema: str | None = None
 ) -> int:
     """Run `last_sequence_nr` on an asyncio connection or session."""
     stored_id = check_id("last_sequence_nr", persistence_id)

@@ -1,7 +1,6 @@
 """What is stored exactly as given, and what is refused at write, saying which event and why."""
 
 from datetime import date
-from decimal import Decimal
 from typing import Any
 
 import pytest
@@ -52,8 +51,8 @@ INVALID: list[tuple[dict[str, Any], str, str]] = [
     ({"tags": [str(n) for n in range(65)]}, "tags", "65 tags, at most 64"),
     ({"payload": None}, "payload", "payload is NoneType"),
     ({"payload": [1]}, "payload", "payload is list"),
-    ({"payload": {"d": Decimal("1.10")}}, "payload", "Decimal is not JSON serializable"),
-    ({"payload": {"d": date(2024, 1, 1)}}, "payload", "date is not JSON serializable"),
+    ({"payload": {"d": {1}}}, "payload", "set is not JSON serializable"),
+    ({"payload": {date(2024, 1, 1): 1}}, "payload", "keys must be str"),
     ({"payload": {"d": float("nan")}}, "payload", "JSON"),
     ({"payload": {"d": float("inf")}}, "payload", "JSON"),
     ({"payload": {"d": [({1: "x"},)]}}, "payload", "key of type int, not str"),
@@ -98,6 +97,9 @@ def test_an_invalid_event_is_refused_before_anything_is_stored(
     [
         ("", 0, "persistence id is empty"),
         (None, 0, "persistence id is NoneType, not str"),
+        (True, 0, "persistence id is bool, not str, int or UUID"),
+        (1.0, 0, "persistence id is float"),
+        pytest.param(10**5000, 0, "over 255 digits", id="huge"),
         ("k" * 256, 0, "256 characters, at most 255"),
         ("a\0b", 0, "NUL"),
         ("\ud800", 0, "lone surrogate"),

@@ -133,5 +133,5 @@ def test_an_entity_is_read_from_another_schema(pg_journal):
 def test_reading_checks_its_arguments(lite_journal, read):
     with pytest.raises(ConfigError, match=f"{read.__name__} got Engine"):
         read(lite_journal.engine, ID)
-    with pytest.raises(InvalidEventError, match=f"{read.__name__}: persistence id is int"):
-        read(lite_journal.engine, 7)
+    with pytest.raises(InvalidEventError, match=f"{read.__name__}: persistence id is float"):
+        read(lite_journal.engine, 7.0)

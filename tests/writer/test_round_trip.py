@@ -235,10 +235,9 @@ class NotInitialised:
         (one_field(Any)(value=one_field(SecretStr)(value="hunter2")), "value is a secret"),
         (one_field(Cat)(value=Kitten(age=1)), "value is Kitten, read as Cat"),
         (one_field(Left | Right)(value=Right()), "value is Right, read as Left"),
-        (one_field(Annotated[int, AfterValidator(lambda n: n * 100)])(value=1), "changes value"),
-        (one_field(bytes, ser_json_bytes="base64")(value=b"hunter2"), "changes value"),
+        (one_field(bytes, ser_json_bytes="base64")(value=b"hunter2"), "value is stored as base64"),
         (one_field(Any)(value=[float("nan")]), "NaN|written as JSON"),
-        (NotInitialised().filled(), "changes value"),
+        (NotInitialised().filled(), "value is left out"),
     ],
 )
 def test_a_value_that_would_change_is_stored_with_one_warning(written, why):
@@ -261,6 +260,35 @@ def test_a_value_that_would_change_is_stored_with_one_warning(written, why):
 def test_a_value_that_json_cannot_hold_is_refused(written, why):
     with pytest.raises(InvalidEventError, match=why):
         stored(written)
+
+
+def test_an_append_runs_no_code_of_a_model_but_its_serializers_once():
+    calls = []
+
+    def noting(name):
+        return lambda value=0: calls.append(name) or value
+
+    @dataclasses.dataclass
+    class Inner:
+        def __post_init__(self):
+            calls.append("__post_init__")
+
+    class Outer(BaseModel):
+        inner: Inner
+        value: Annotated[int, AfterValidator(noting("validator")), PlainSerializer(noting("dump"))]
+        scratch: int = Field(default_factory=lambda: calls.append("factory") or 0, exclude=True)
+
+        @pydantic.model_validator(mode="after")
+        def check(self):
+            return noting("model_validator")(self)
+
+        def model_post_init(self, _context):
+            calls.append("model_post_init")
+
+    written = Outer(inner=Inner(), value=1)
+    calls.clear()
+    assert stored(written) == {"inner": {}, "value": 1}
+    assert calls == ["dump"]
 
 
 def test_intended_conversions_are_stored():

@@ -36,7 +36,7 @@ _MINE = "SELECT append_id FROM {0} WHERE persistence_id = ? AND sequence_nr = ?"
 
 def append(
     target: Session,
-    persistence_id: str | uuid.UUID,
+    persistence_id: str | int | uuid.UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,

@@ -27,7 +27,7 @@ _LAST = "last_sequence_nr"
 
 def append(
     target: Any,
-    persistence_id: str | uuid.UUID,
+    persistence_id: str | int | uuid.UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,

@@ -34,7 +34,7 @@ _log = get_logger("bridge.s3")
 
 def append(
     target: Any,
-    persistence_id: str | uuid.UUID,
+    persistence_id: str | int | uuid.UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
