@@ -26,6 +26,7 @@ class _Options(TypedDict, total=False):
     on_failure: Callable[[Exception, Event | None], object] | None
     timeout_s: float | None
     concurrency: int
+    parallel: bool
 
 
 @dataclass(frozen=True)
@@ -57,9 +58,11 @@ class Projection(ProjectionSpec):
         on_failure: `on_failure(error, event)`, async or plain, gets the exception of each failed
             attempt, for an error tracker. `event` is None if no single event is at fault.
         timeout_s: a call of the handler that takes longer is cancelled, and fails. After a tenth of
-            this time the projection is not ready. None sets no limit.
+            this time the projection is not ready. None sets no limit; that time is then 30 s.
         concurrency: how many calls of an ``at_least_once`` handler run at once, each for another
             entity.
+        parallel: lets the ``exactly_once`` batches of different workers run at the same time. Each
+            row of the read model should then belong to one entity.
     """
 
     if TYPE_CHECKING:
@@ -136,7 +139,7 @@ class Projection(ProjectionSpec):
 
     async def wait_for(
         self,
-        persistence_id: str | UUID,
+        persistence_id: str | int | UUID,
         sequence_nr: int,
         timeout: float | None = 5.0,
         *,
@@ -160,7 +163,7 @@ class Projection(ProjectionSpec):
 
     def wait_for_sync(
         self,
-        persistence_id: str | UUID,
+        persistence_id: str | int | UUID,
         sequence_nr: int,
         timeout: float | None = 5.0,
         *,

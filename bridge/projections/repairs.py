@@ -8,6 +8,7 @@ from typing import Literal, NamedTuple
 
 from bridge.core.projection.offsets import EntityKey
 from bridge.errors import BridgeError, OperatorError, UnavailableError
+from bridge.logs import get_logger
 from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
@@ -32,6 +33,8 @@ from bridge.projections.stores.control import (
 from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["Repairs", "RetryResult"]
+
+_log = get_logger("bridge.projection")
 
 _MAX_CONFLICTS = 50
 
@@ -162,6 +165,7 @@ class Repairs:
     def _users_error(self, error: Exception) -> BaseException:
         """Return the error of the user's function; raise `UnavailableError` if it is transient."""
         cause = error.error if isinstance(error, HandlerFailedError) else error
+        _log.debug("failure_details", projection=self._name, exc_info=cause)
         if is_transient(self._store, cause):
             what = f"projection {self._name}: {cause_of(cause)}"
             raise UnavailableError(

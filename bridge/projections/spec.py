@@ -42,8 +42,9 @@ class ProjectionSpec:
     on_error: Literal["stop", "dead_letter"] = "stop"
     on_reset: Callable[[Any], object] | None = None
     on_failure: Callable[[BaseException, Event | None], object] | None = None
-    timeout_s: float | None = 300.0
+    timeout_s: float | None = None
     concurrency: int = 1
+    parallel: bool = False
 
     def __post_init__(self) -> None:
         """Validate the fields. Raises ConfigError."""

@@ -89,6 +89,8 @@ class PartitionOwnership:
 
     Attributes:
         replays: None if no reset has undone any event. Only a reset changes it.
+        in_turn: the batch waits until no other batch of the projection runs.
+        has_peers: other workers own partitions of the projection.
     """
 
     key: PartitionKey
@@ -97,6 +99,8 @@ class PartitionOwnership:
     topic_id: str
     leader_epoch: int | None
     replays: ReplayRule | None = field(default=None, compare=False)
+    in_turn: bool = False
+    has_peers: bool = False
 
 
 class AppliedEvents:

@@ -29,6 +29,9 @@ REBALANCE_S = 20
 """The rebalance time-out: how long the group waits for its members."""
 
 _SESSION_MS = 10_000
+_MAX_POLL_MS = 2**31 - 1
+"""A member stays during a slow call. Otherwise members would hand that event back and forth."""
+
 _METADATA_MAX_AGE_MS = 5_000
 """After this time new partitions of a topic are noticed."""
 
@@ -84,6 +87,7 @@ class GroupConsumer:
             auto_offset_reset="none",
             check_crcs=self._check_crcs,
             session_timeout_ms=_SESSION_MS,
+            max_poll_interval_ms=_MAX_POLL_MS,
             rebalance_timeout_ms=REBALANCE_S * 1000,
             metadata_max_age_ms=_METADATA_MAX_AGE_MS,
             fetch_max_wait_ms=_FETCH_WAIT_MS,

@@ -1,14 +1,15 @@
 """Limit the time of each of a task's calls of a handler."""
 
 import asyncio
-import math
 from collections.abc import Callable
-from typing import Self
+from typing import Final, Self
 
 from bridge.envelope.inbound import Event
 from bridge.projections.stores.base import HandlerMisuseError
 
 __all__ = ["CallTimer", "HandlerTimeoutError", "slow_s"]
+
+_SLOW_S: Final = 30.0
 
 
 class HandlerTimeoutError(HandlerMisuseError, TimeoutError):
@@ -17,7 +18,7 @@ class HandlerTimeoutError(HandlerMisuseError, TimeoutError):
 
 def slow_s(timeout_s: float | None) -> float:
     """Return after how long a call of the handler makes the projection unready."""
-    return (timeout_s or math.inf) / 10
+    return _SLOW_S if timeout_s is None else timeout_s / 10
 
 
 class CallTimer:
@@ -51,7 +52,7 @@ class CallTimer:
     def begin(self, event: Event | None) -> None:
         """Start the clock of a call."""
         self.event, self._began_s, self._calls = event, self._loop.time(), self._calls + 1
-        if self._timer is None and self._timeout_s is not None:
+        if self._timer is None and event is not None:
             self._watch()
 
     def end(self, *, failed: bool) -> None:
@@ -75,7 +76,7 @@ class CallTimer:
 
     def _check(self, call: int) -> None:
         self._timer = None
-        if self.event is None or self._timeout_s is None or self._task is None:
+        if self.event is None or self._task is None:
             return
         if call != self._calls:
             self._watch()
@@ -84,5 +85,6 @@ class CallTimer:
             self._task.cancel()
         else:
             self._is_slow = True
-            self._timer = self._loop.call_at(self._began_s + self._timeout_s, self._check, call)
+            if self._timeout_s is not None:
+                self._timer = self._loop.call_at(self._began_s + self._timeout_s, self._check, call)
             self._on_slow(self.event)

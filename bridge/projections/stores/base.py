@@ -26,13 +26,13 @@ __all__ = [
     "ClaimLostError",
     "CommitFailedError",
     "ConflictError",
+    "FormerOwnerError",
     "GuardedStore",
     "HandlerMisuseError",
     "OffsetStore",
     "OutageError",
     "causes",
     "is_conflict",
-    "is_duplicate",
     "is_outage",
     "is_transient",
     "locks_of",
@@ -65,6 +65,18 @@ class ConflictError(BusyError):
     """The transaction was rolled back in favour of a concurrent one, so it can be repeated."""
 
 
+class FormerOwnerError(UnavailableError):
+    """A call of the handler is still running in the worker that owned the partition before."""
+
+    def __init__(self, key: PartitionKey) -> None:
+        super().__init__(
+            f"handler: the former owner of partition {key.partition} of {key.topic} is still in "
+            "a call",
+            "this worker goes on when that call has ended; timeout_s limits it",
+            code="handler-unavailable",
+        )
+
+
 class CommitFailedError(UnavailableError):
     """The commit failed as in an outage. The handler may be the cause; the outcome is unknown."""
 
@@ -84,13 +96,18 @@ class GuardedStore(Protocol):
 class BatchLocks:
     """The optional attribute `locks` of an open store. This class itself locks nothing."""
 
-    def turn(self, key: PartitionKey) -> AbstractAsyncContextManager[object]:  # noqa: ARG002
-        """Keep the batches of the projection's other partitions out of the block."""
-        return nullcontext()
+    def delivery(
+        self,
+        claim: PartitionOwnership,  # noqa: ARG002
+    ) -> AbstractAsyncContextManager[Callable[[], bool]]:
+        """Enclose the calls of an ``at_least_once`` handler, and keep the partition's others out.
 
-    def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[object]:  # noqa: ARG002
-        """Enclose the calls of an ``at_least_once`` handler. May raise ClaimLostError first."""
-        return nullcontext()
+        The block gets a function that says whether the lock may have been lost.
+
+        Raises:
+            ClaimLostError, FormerOwnerError
+        """
+        return nullcontext(bool)
 
     def no_delivery(self, projection: str) -> AbstractAsyncContextManager[object]:  # noqa: ARG002
         """Enclose a reset: wait for each `delivery`, and let none begin."""
@@ -171,11 +188,6 @@ def is_outage(error: BaseException) -> bool:
 def is_conflict(store: object, error: BaseException) -> bool:
     """Return whether a transaction has lost to a concurrent one, by the optional `is_conflict`."""
     return isinstance(error, ConflictError) or _says(store, "is_conflict", error)
-
-
-def is_duplicate(store: object, error: BaseException) -> bool:
-    """Return whether a key was refused as a duplicate, by the optional `is_duplicate`."""
-    return _says(store, "is_duplicate", error)
 
 
 def locks_of(store: object) -> BatchLocks:

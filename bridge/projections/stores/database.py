@@ -16,6 +16,7 @@ from sqlalchemy import URL, Connection, StaticPool, event, func, update
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
+from bridge.core.projection.offsets import PartitionKey
 from bridge.drivers.failures import mark_reached, was_reached
 from bridge.errors import ConfigError
 from bridge.projections.stores.base import ClaimLostError, ConflictError
@@ -31,6 +32,7 @@ from bridge.projections.stores.errors import (
 )
 from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import TransactionGuard
+from bridge.projections.stores.turns import Turn, TurnNotTakenError, progress_of_others
 
 __all__ = ["COMMITTED_EARLY", "ReadModelDatabase", "guard_of"]
 
@@ -88,14 +90,14 @@ class ReadModelDatabase:
         self._isolation_level = isolation_level
         self._is_pooled: bool | None = None
         self._beside: dict[str, ReadModelDatabase] = {}
-        self._turn: AbstractAsyncContextManager[None] = nullcontext()
+        self._only_connection: AbstractAsyncContextManager[None] = nullcontext()
         if not event.contains(engine.sync_engine, "handle_error", _note_error):
             event.listen(engine.sync_engine, "handle_error", _note_error)
 
     async def connect(self) -> None:
         """Prepare for use in this event loop, and check the engine the first time."""
         if isinstance(self._engine.pool, StaticPool):  # SQLite in memory has one connection
-            self._turn = asyncio.Lock()
+            self._only_connection = asyncio.Lock()
         if self._is_pooled is not None:
             return
         server = self._engine.url.render_as_string()
@@ -108,9 +110,6 @@ class ReadModelDatabase:
                         "create it without isolation_level=AUTOCOMMIT: effect and offset commit "
                         "together",
                     )
-                is_strictest = await connection.get_isolation_level() == "SERIALIZABLE"
-                if is_strictest and self._isolation_level is None:
-                    self._isolation_level = "SERIALIZABLE"
                 self._is_pooled = await _is_behind_pooler(connection)
 
     async def disconnect(self) -> None:
@@ -131,6 +130,11 @@ class ReadModelDatabase:
             other._is_pooled = self._is_pooled
             self._beside[projection] = other
         return self._beside[projection]
+
+    def turn(self, projection: str, beside: PartitionKey | None = None) -> Turn:
+        """Return the turn of a batch; `beside` is its partition, if other workers own others."""
+        progress = beside and progress_of_others(self.tables, beside)
+        return Turn(projection, self.dialect.lock_number("turn", projection), progress)
 
     @asynccontextmanager
     async def transaction(self, doing: str) -> AsyncIterator[AsyncConnection]:
@@ -156,6 +160,7 @@ class ReadModelDatabase:
         prepare: _Step | None = None,
         record: _Step | None = None,
         lock_wait_s: int | None = None,
+        turn: Turn | None = None,
     ) -> AsyncIterator[AsyncConnection]:
         """Open a transaction for handlers, whose errors pass through.
 
@@ -163,10 +168,12 @@ class ReadModelDatabase:
             offsets: column values of its rows of offsets. Without `prepare`, a row must match.
             prepare: runs first.
             record: stores that events are applied. It runs last if handlers could commit it.
+            turn: is awaited without a limit.
         """
 
         async def start(transaction: AsyncExitStack) -> tuple[AsyncConnection, TransactionGuard]:
-            connection, guard = await transaction.enter_async_context(self._begun(lock_wait_s))
+            begun = self._begun(lock_wait_s, turn)
+            connection, guard = await transaction.enter_async_context(begun)
             if prepare is not None:
                 await prepare(connection)
             if not guard.refuses_commits:
@@ -182,7 +189,7 @@ class ReadModelDatabase:
 
         while True:
             # A row that was changed while this waited for it is seen only by a new snapshot.
-            with suppress(ConflictError), translate_errors(doing):
+            with suppress(ConflictError, TurnNotTakenError), translate_errors(doing):
                 async with AsyncExitStack() as starting:
                     connection, guard = await start(starting)
                     transaction = starting.pop_all()
@@ -192,6 +199,9 @@ class ReadModelDatabase:
             with translate_commit_errors():
                 await guard.confirm()
                 await guard.stop()
+            if turn is not None:
+                with translate_errors(doing):
+                    await turn.confirm(connection)
             if not guard.refuses_commits:
                 with translate_errors(doing):
                     await self._unmark(connection, offsets)
@@ -214,17 +224,20 @@ class ReadModelDatabase:
 
     @asynccontextmanager
     async def _begun(
-        self, lock_wait_s: int | None
+        self, lock_wait_s: int | None, turn: Turn | None = None
     ) -> AsyncIterator[tuple[AsyncConnection, TransactionGuard]]:
         """Begin at the handlers' isolation level; with `lock_wait_s`, at READ COMMITTED.
 
         There a statement sees the work of the transactions that it has waited for.
         """
-        level = self._isolation_level or self.dialect.isolation_level
-        level = level if lock_wait_s is None else "READ COMMITTED"
+        level = self._isolation_level if lock_wait_s is None else "READ COMMITTED"
         async with self._connection(level) as connection:
             guard = self.dialect.guard(connection, await _driver(connection), self.max_idle_s)
-            await guard.begin(lock_wait_s, level)
+            if turn is None:
+                await guard.begin(lock_wait_s, level)
+            else:
+                with turn.awaited():
+                    await guard.begin_in_turn(turn, level)
             yield connection, guard
 
     @asynccontextmanager
@@ -232,7 +245,7 @@ class ReadModelDatabase:
         """Commit after the block, or roll back. A failed rollback does not hide its cause."""
         failure: BaseException | None = None
         try:
-            async with self._turn, AsyncExitStack() as stack:
+            async with self._only_connection, AsyncExitStack() as stack:
                 connection = await stack.enter_async_context(self._engine.connect())
                 if level is not None:
                     await self.dialect.isolate(connection, level)

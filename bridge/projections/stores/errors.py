@@ -72,7 +72,7 @@ def is_conflict(error: BaseException) -> bool:
 
 
 def is_duplicate(error: BaseException) -> bool:
-    """Return whether a server has refused a key, which a concurrent batch may just have added."""
+    """Return whether a server has refused a key as a duplicate."""
     return any(code_of(cause) in _DUPLICATE for cause in causes(error))
 
 

@@ -18,7 +18,13 @@ from bridge.core.projection.offsets import (
     StoredOffset,
     eviction_offset,
 )
-from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError, ConflictError
+from bridge.projections.stores.base import (
+    BatchLocks,
+    BusyError,
+    ClaimLostError,
+    ConflictError,
+    FormerOwnerError,
+)
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.stores.memory_control import MemoryControl
 
@@ -42,15 +48,20 @@ class _MemoryLocks(BatchLocks):
 
     def __init__(self, require: Callable[[PartitionOwnership], None]) -> None:
         self._require = require
-        self._deliveries: Counter[str] = Counter()
-        self._resets: Counter[str] = Counter()
+        self._deliveries: Counter[object] = Counter()
+        self._resets: Counter[object] = Counter()
 
     @asynccontextmanager
-    async def delivery(self, claim: PartitionOwnership) -> AsyncIterator[None]:
+    async def delivery(self, claim: PartitionOwnership) -> AsyncIterator[Callable[[], bool]]:
         await _until_none(self._resets, claim.key.projection)
         self._require(claim)
-        with _counted(self._deliveries, claim.key.projection):
-            yield
+        if self._deliveries[claim.key]:
+            raise FormerOwnerError(claim.key)
+        with (
+            _counted(self._deliveries, claim.key.projection),
+            _counted(self._deliveries, claim.key),
+        ):
+            yield bool
 
     @asynccontextmanager
     async def no_delivery(self, projection: str) -> AsyncIterator[None]:
@@ -274,15 +285,15 @@ def _differs(before: object, after: object) -> bool:
     return before != after if isinstance(before, _CONTAINERS) else before is not after
 
 
-async def _until_none(counts: Counter[str], projection: str) -> None:
+async def _until_none(counts: Counter[object], projection: str) -> None:
     while counts[projection]:
         await asyncio.sleep(_POLL_S)
 
 
 @contextmanager
-def _counted(counts: Counter[str], projection: str) -> Iterator[None]:
-    counts[projection] += 1
+def _counted(counts: Counter[object], name: object) -> Iterator[None]:
+    counts[name] += 1
     try:
         yield
     finally:
-        counts[projection] -= 1
+        counts[name] -= 1

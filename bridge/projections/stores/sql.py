@@ -54,8 +54,7 @@ class SqlStore:
         schema: the schema of the store's tables; None uses the connection's default.
         max_idle_s: the server aborts a handler's transaction that is idle for this long, so that a
             frozen worker cannot block a takeover.
-        isolation_level: that of a handler's transaction. By default no update is lost: it is
-            REPEATABLE READ on PostgreSQL, unless the engine's is stricter, and else SERIALIZABLE.
+        isolation_level: that of a handler's transaction; None keeps the engine's.
 
     Attributes:
         control: set by `open`; None if its tables are missing and the role may not create them.
@@ -214,7 +213,11 @@ class SqlStore:
             if (limit := eviction_offset(claim.next_offset, to)) is not None:
                 await self._forget(connection, claim.key, limit)
 
-        return self._database.guarded("writing to the read model", owned, record=record)
+        database, key = self._database, claim.key
+        turn = database.turn(key.projection, key if claim.has_peers else None)
+        return database.guarded(
+            "writing to the read model", owned, record=record, turn=turn if claim.in_turn else None
+        )
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         await guard_of(tx).after_handler(failed=failed)
@@ -269,6 +272,7 @@ class SqlStore:
             if not self._was_open:
                 async with database.transaction("opening the read model") as connection:
                     await database.dialect.check_tables(connection)
+                    database.dialect.schema = await database.dialect.find_schema(connection)
                     self.locks = await sql_locks(database, connection)
                 async with database.transaction("ending abandoned batches") as connection:
                     await database.dialect.end_abandoned(connection)

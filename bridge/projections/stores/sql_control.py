@@ -1,8 +1,8 @@
 """The tags, failures and dead letters of a `SqlStore`.
 
-Locks are taken in one order, so that the store's transactions do not deadlock: the projection's row
-of tags, then rows of offsets, then dead letters. A batch or a retry holds one row of offsets, and a
-reset takes all of them before it changes anything.
+Locks are taken in one order, so that the store's transactions do not deadlock: the turn, the
+projection's row of tags, rows of offsets, then dead letters. A batch or a retry holds one row of
+offsets, and a reset takes all of them before it changes anything.
 """
 
 import json
@@ -235,7 +235,11 @@ class SqlControl:
             await connection.execute(delete(table).where(is_letter))
 
         async with self._database.guarded(
-            "taking a dead letter", partition, prepare=prepare, record=record
+            "taking a dead letter",
+            partition,
+            prepare=prepare,
+            record=record,
+            turn=self._database.turn(projection),
         ) as connection:
             yield connection
 

@@ -1,29 +1,39 @@
 """The `BatchLocks` of a `SqlStore`. Each is held by a transaction of its own, beside the batch.
 
-Exactly-once delivery does not depend on them, so a lock that is lost with its connection fails
-nothing.
+They keep the calls of an ``at_least_once`` handler apart from a reset, and from the calls in the
+partition's next owner. Exactly-once delivery does not depend on them.
 """
 
 import asyncio
+import math
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
-from sqlalchemy import URL, NullPool, Select, and_, select
+from sqlalchemy import URL, NullPool, Select, select
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
 
-from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
-from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError
+from bridge.core.projection.offsets import PartitionOwnership
+from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError, FormerOwnerError
 from bridge.projections.stores.database import ReadModelDatabase
 from bridge.projections.stores.errors import translate_errors
-from bridge.projections.stores.sql_control import RESET_WAIT_S, lock_projection
+from bridge.projections.stores.sql_control import RESET_WAIT_S
 from bridge.projections.stores.tables import matching
 
 __all__ = ["sql_locks"]
 
+_IsLost: TypeAlias = Callable[[], bool]
+
 _WAIT_S: Final = 5
 """How long a worker waits for a lock before it reports that the database is busy."""
+
+_TRUSTED_S: Final = 5.0
+"""How long a lock counts as held after the server has confirmed it.
+
+The group gives a frozen worker's partitions to another no sooner than 7 s after it froze.
+"""
 
 _DELIVERING: Final = "waiting for a reset"
 _RESETTING: Final = "waiting for the batches in flight"
@@ -37,29 +47,37 @@ async def sql_locks(database: ReadModelDatabase, connection: AsyncConnection) ->
     return _FileLocks(database, file) if file else BatchLocks()
 
 
+class _Lease:
+    """Keeps the server from ending a lock's transaction as idle, unless this process is frozen."""
+
+    def __init__(self, max_idle_s: float) -> None:
+        self.ended = asyncio.Event()
+        self._length_s = min(_TRUSTED_S, max_idle_s or math.inf)
+        self._confirmed_s = time.monotonic()
+
+    def has_lapsed(self) -> bool:
+        return time.monotonic() > self._confirmed_s + self._length_s
+
+    async def keep(self, connection: AsyncConnection) -> None:
+        try:
+            while not self.ended.is_set():
+                try:
+                    await asyncio.wait_for(self.ended.wait(), self._length_s / 4)
+                except TimeoutError:
+                    sent_s = time.monotonic()
+                    await connection.exec_driver_sql("SELECT 1")
+                    self._confirmed_s = sent_s
+        finally:
+            self._confirmed_s = -math.inf
+
+
 class _RowLocks(BatchLocks):
     """Locks rows of offsets, which a batch and a reset change before anything else."""
 
     def __init__(self, database: ReadModelDatabase) -> None:
         self._database = database
 
-    def turn(self, key: PartitionKey) -> AbstractAsyncContextManager[object]:
-        database, offsets = self._database, self._database.tables.offsets
-        if not database.dialect.has_control:
-            return super().turn(key)
-        is_own = and_(*matching(offsets, topic=key.topic, partition=key.partition))
-        others = select(offsets.c.epoch).where(offsets.c.projection == key.projection, ~is_own)
-
-        async def lock(connection: AsyncConnection) -> None:
-            # Without this, two workers would each hold the row that the other's batch needs.
-            await lock_projection(database, connection, key.projection)
-            await connection.execute(others.with_for_update())
-
-        return self._holding(
-            key.projection, "waiting for the other workers' batches", lock, _WAIT_S
-        )
-
-    def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[object]:
+    def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[_IsLost]:
         async def lock(connection: AsyncConnection) -> None:
             await _require(connection, _owned(self._database, claim).with_for_update())
 
@@ -72,38 +90,37 @@ class _RowLocks(BatchLocks):
         doing: str,
         lock: Callable[[AsyncConnection], Awaitable[object]],
         wait_s: int,
-    ) -> AsyncIterator[None]:
-        done, database = asyncio.Event(), self._database.beside(projection)
+    ) -> AsyncIterator[_IsLost]:
+        database = self._database.beside(projection)
         async with AsyncExitStack() as taking:
             connection = await taking.enter_async_context(database.locking(doing, wait_s))
+            lease = _Lease(database.max_idle_s)
             await lock(connection)
             transaction = taking.pop_all()
-        keeping = asyncio.create_task(self._keep_alive(connection, done))
+        keeping = asyncio.create_task(lease.keep(connection))
         try:
-            yield
+            yield lease.has_lapsed
         finally:
-            done.set()
+            lease.ended.set()
             with suppress(Exception):
                 async with transaction:
                     await keeping
 
-    async def _keep_alive(self, connection: AsyncConnection, done: asyncio.Event) -> None:
-        """Keep the server from ending the transaction as idle, unless this process is frozen."""
-        while not done.is_set():
-            try:
-                await asyncio.wait_for(done.wait(), self._database.max_idle_s / 3 or None)
-            except TimeoutError:
-                await connection.exec_driver_sql("SELECT 1")
-
 
 class _PostgresLocks(_RowLocks):
-    """Uses advisory locks for slow handlers: a row lock would hold back vacuum, and a takeover."""
+    """Uses advisory locks for slow handlers: a row lock would hold back vacuum."""
 
-    def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[object]:
+    def delivery(self, claim: PartitionOwnership) -> AbstractAsyncContextManager[_IsLost]:
+        key = claim.key
+
         async def lock(connection: AsyncConnection) -> None:
-            number = self._number(claim.key.projection)
-            await connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock_shared({number})")
+            taken = await connection.exec_driver_sql(
+                f"SELECT pg_try_advisory_xact_lock({self._database.dialect.lock_number(*key)}), "
+                f"pg_advisory_xact_lock_shared({self._number(key.projection)})"
+            )
             await _require(connection, _owned(self._database, claim))
+            if not taken.scalar():
+                raise FormerOwnerError(key)
 
         return self._holding(claim.key.projection, _DELIVERING, lock, _WAIT_S)
 
@@ -119,19 +136,25 @@ class _PostgresLocks(_RowLocks):
 
 
 class _FileLocks(BatchLocks):
-    """Locks an empty SQLite file beside the read model's, whose own lock would stop all writers."""
+    """Locks empty SQLite files beside the read model's, whose own lock would stop all writers."""
 
     def __init__(self, database: ReadModelDatabase, file: str) -> None:
         self._database = database
         self._file = file
 
     @asynccontextmanager
-    async def delivery(self, claim: PartitionOwnership) -> AsyncIterator[None]:
-        read = ("BEGIN", "SELECT count(*) FROM sqlite_master")
-        async with self._locked(claim.key.projection, _DELIVERING, *read):
+    async def delivery(self, claim: PartitionOwnership) -> AsyncIterator[_IsLost]:
+        key, read = claim.key, ("BEGIN", "SELECT count(*) FROM sqlite_master")
+        partition = f"{key.projection}.{self._database.dialect.lock_number(*key):x}"
+        async with self._locked(key.projection, _DELIVERING, *read), AsyncExitStack() as held:
+            exclusive = ("PRAGMA busy_timeout = 0", "PRAGMA journal_mode = OFF", "BEGIN EXCLUSIVE")
+            try:
+                await held.enter_async_context(self._locked(partition, _DELIVERING, *exclusive))
+            except BusyError:
+                raise FormerOwnerError(key) from None
             async with self._database.transaction(_DELIVERING) as connection:
                 await _require(connection, _owned(self._database, claim))
-            yield
+            yield bool
 
     @asynccontextmanager
     async def no_delivery(self, projection: str) -> AsyncIterator[None]:
@@ -147,8 +170,8 @@ class _FileLocks(BatchLocks):
             yield
 
     @asynccontextmanager
-    async def _locked(self, projection: str, doing: str, *statements: str) -> AsyncIterator[None]:
-        url = URL.create("sqlite+aiosqlite", database=f"{self._file}-{projection}.lock")
+    async def _locked(self, name: str, doing: str, *statements: str) -> AsyncIterator[None]:
+        url = URL.create("sqlite+aiosqlite", database=f"{self._file}-{name}.lock")
         engine = create_async_engine(url, poolclass=NullPool, connect_args={"timeout": _WAIT_S})
         async with AsyncExitStack() as held:
             with translate_errors(doing):

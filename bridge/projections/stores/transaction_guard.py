@@ -14,6 +14,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.projections.stores.errors import code_of, is_busy, is_gone
+from bridge.projections.stores.turns import Turn
 
 __all__ = ["ENDED", "IN_FAILED_TRANSACTION", "TransactionGuard"]
 
@@ -50,13 +51,23 @@ class TransactionGuard(ABC):
         self._called_s = 0.0
 
     @abstractmethod
-    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:
+    async def begin(self, lock_wait_s: int | None, isolation_level: str | None) -> None:
         """Set the transaction's limits, before its first statement.
 
         Args:
             lock_wait_s: None keeps the engine's setting.
-            isolation_level: unless `StoreDialect.isolate` has set it.
+            isolation_level: unless `StoreDialect.isolate` has set it; None keeps the engine's.
         """
+
+    async def begin_in_turn(self, turn: Turn, isolation_level: str | None) -> None:  # noqa: ARG002
+        """Wait for the turn, and then `begin`. The turn lasts until the transaction ends.
+
+        This implementation suits a database that has one writer at a time.
+
+        Raises:
+            TurnNotTakenError
+        """
+        await self.begin(None, isolation_level)
 
     async def start(self) -> None:
         """Refuse commits from now on."""

@@ -1,11 +1,12 @@
 """Apply a partition's records to the read model: in order, in batches, and with retries."""
 
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import dataclass, replace
 
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
+from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord
@@ -24,6 +25,7 @@ from bridge.projections.stores.base import (
     ClaimLostError,
     CommitFailedError,
     ConflictError,
+    FormerOwnerError,
     locks_of,
 )
 from bridge.projections.stores.control import (
@@ -46,8 +48,11 @@ _log = get_logger("bridge.projection")
 
 RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 
-TURN_S = 1.0
+SLICE_S = 1.0
 """After this time a partition gives way to the others, and a stop no longer waits for a batch."""
+
+_LAST_WAIT_S = 3.0
+"""How long a batch goes on waiting for its turn once partitions are being revoked."""
 
 _BATCHES_PER_FETCH = 4
 _LARGE_BATCH = 100
@@ -71,6 +76,7 @@ class Applier:
         before_drop: called with each record that counts as a duplicate; may raise to stop.
         is_releasing: whether partitions are being revoked.
         is_relayed: see `BatchBuilder`.
+        has_peers: whether other workers own partitions.
 
     Attributes:
         fetch_records: how many records to fetch next.
@@ -86,6 +92,7 @@ class Applier:
         before_drop: Callable[[InboundRecord], None] = lambda _: None,
         is_releasing: Callable[[], bool] = bool,
         is_relayed: Callable[[str], bool] = lambda _: False,
+        has_peers: Callable[[], bool] = bool,
     ) -> None:
         self._slow_s = slow_s(projection.timeout_s)
         self._slow: BridgeError | None = None
@@ -104,6 +111,10 @@ class Applier:
         self._deliverer = Deliverer(projection, on_slow=self._note_slow)
         self._pause = pause
         self._is_releasing = is_releasing
+        self._has_peers = has_peers
+        self._waiting: asyncio.Timeout | None = None
+        self._started_s = 0.0
+        self._have_partitions_moved = False
         self._failures = FailurePolicy(projection, RETRY_PAUSE)
         self._sizer = BatchSizer(projection.batch_max_records, projection.concurrency)
 
@@ -124,15 +135,21 @@ class Applier:
         event = self._deliverer.current
         return self._too_slow(event) if event and blocked_s > self._slow_s else None
 
-    def forget_errors(self) -> None:
-        """Call this when partitions may have gone to other workers."""
+    def stop_waiting(self) -> None:
+        """Call this when partitions are being revoked, to end a long wait for the turn."""
+        if self._waiting is not None and self._waiting.when() is None:
+            self._waiting.reschedule(now_s() + _LAST_WAIT_S)
+
+    def partitions_moved(self) -> None:
+        """Call this when partitions may have gone to other workers; `apply` then ends."""
+        self._have_partitions_moved = True
         for retries in self._failures.retries.values():
             retries.error = None
 
     async def apply(
         self, claim: PartitionOwnership, records: Sequence[InboundRecord]
     ) -> PartitionOwnership | None:
-        """Apply records in order, until the partition's turn is over or it has to pause.
+        """Apply records in order, until the partition's time is up or it has to pause.
 
         Returns:
             The advanced claim; None if it was lost or revoked.
@@ -141,13 +158,17 @@ class Applier:
             OperatorError: an event has used up its attempts. All earlier events are applied.
             BridgeError: the read model or the schema registry has failed.
         """
+        self._have_partitions_moved = False
         await self._batches.load_schemas(records)
-        retries, turn_ends_s = self._failures.retries[claim.key], now_s() + TURN_S
+        retries, slice_ends_s = self._failures.retries[claim.key], now_s() + SLICE_S
         rest = list(records)
         # One look-up serves all batches, as long as each commits whole.
         ahead: EventBatch | None = await self._build(claim, rest)
         while rest:
-            if await self._pause((retries.resume_s - now_s()) * 1000):
+            if (
+                await self._pause((retries.resume_s - now_s()) * 1000)
+                or self._have_partitions_moved
+            ):
                 return None
             chunk, retries.next_size = rest[: self._batch_size(retries, rest)], 0
             events = ahead or await self._build(claim, chunk)
@@ -164,16 +185,16 @@ class Applier:
                 await self._failures.recover(claim, chunk, progress.applied, failure)
                 if failure.gone and (failure.index or 0) <= progress.applied:
                     return None
-            if retries.resume_s > now_s() or (not retries.next_size and now_s() > turn_ends_s):
+            if retries.resume_s > now_s() or (not retries.next_size and now_s() > slice_ends_s):
                 break
         return claim
 
     async def skip(self, claim: PartitionOwnership, to: int) -> PartitionOwnership | None:
         """Advance the offset without applying events. Return None if the claim was lost."""
         try:
-            async with self._store.advance(claim, to, ()):
+            async with self._advance(claim, to, (), has_peers=False):
                 pass
-        except ClaimLostError:
+        except (ClaimLostError, BatchInterruptedError):
             return None
         self._observer.committed((), 0.0)
         self._failures.retries[claim.key].error = None  # an operator may have skipped the event
@@ -192,7 +213,7 @@ class Applier:
         return UnavailableError(
             f"handler: applying event {shortened(event.persistence_id)!r}/{event.sequence_nr} "
             f"takes longer than {self._slow_s:g} s",
-            "give its calls time-outs, or raise timeout_s if this is expected",
+            "give its calls time-outs; if this is expected, set timeout_s to ten times as long",
             code="handler-unavailable",
         )
 
@@ -218,24 +239,19 @@ class Applier:
             offset, problem = batch.malformed
             return _Progress(claim, 0, Failure(index_of(chunk, offset), problem))
 
-        def must_stop() -> bool:
-            return self._is_releasing() and now_s() > started_s + TURN_S
-
-        has_turn = self._failures.takes_turns
         is_exact = self._projection.delivery == "exactly_once"
         deliver = self._exactly_once if is_exact else self._at_least_once
-        async with locks_of(self._store).turn(claim.key) if has_turn else nullcontext():
-            started_s = now_s()
-            try:
-                progress = await deliver(claim, chunk, batch, must_stop)
-            finally:
-                self._slow = None
-            took_s = now_s() - started_s
+        self._started_s = now_s()
+        try:
+            progress = await deliver(claim, chunk, batch)
+        finally:
+            self._slow = None
+        took_s = now_s() - self._started_s
         self._sizer.took(len(chunk), took_s)
         if len(chunk) >= _LARGE_BATCH:
             size = self._projection.batch_max_records
-            fit_in_turn = took_s * size * _BATCHES_PER_FETCH < TURN_S * len(chunk)
-            self.fetch_records = size * (_BATCHES_PER_FETCH if fit_in_turn else 1)
+            fit_in_slice = took_s * size * _BATCHES_PER_FETCH < SLICE_S * len(chunk)
+            self.fetch_records = size * (_BATCHES_PER_FETCH if fit_in_slice else 1)
         if progress.applied:
             self._committed(
                 progress.claim, batch.between(chunk[0].offset, progress.claim.next_offset), took_s
@@ -246,21 +262,46 @@ class Applier:
         index = 0 if len(chunk) == 1 else failure.index
         failed = None if index is None else chunk[index].offset
         item = next((item for item in batch.due if item.seen.offset == failed), None)
-        failure = replace(failure, index=index, item=item, had_turn=has_turn)
-        return replace(progress, failure=failure)
+        return replace(progress, failure=replace(failure, index=index, item=item))
+
+    def _must_stop(self) -> bool:
+        is_late = self._is_releasing() and now_s() > self._started_s + SLICE_S
+        return is_late or self._have_partitions_moved
+
+    @asynccontextmanager
+    async def _advance(
+        self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent], *, has_peers: bool
+    ) -> AsyncIterator[object]:
+        """Open a batch's transaction, in its turn if it needs one.
+
+        Raises:
+            BatchInterruptedError: partitions were revoked while it waited.
+        """
+        in_turn = self._projection.delivery == "exactly_once" and not self._projection.parallel
+        claim = replace(claim, in_turn=in_turn, has_peers=has_peers)
+        async with AsyncExitStack() as stack:
+            try:
+                async with asyncio.timeout(None) as waiting:
+                    self._waiting = waiting if in_turn else None
+                    if self._is_releasing():
+                        self.stop_waiting()
+                    tx = await stack.enter_async_context(self._store.advance(claim, to, seen))
+            except TimeoutError:
+                if waiting.expired():
+                    raise BatchInterruptedError(0) from None
+                raise
+            finally:
+                self._waiting, self._started_s = None, now_s()
+            yield tx
 
     async def _exactly_once(
-        self,
-        claim: PartitionOwnership,
-        chunk: Sequence[InboundRecord],
-        batch: EventBatch,
-        must_stop: Callable[[], bool],
+        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
     ) -> _Progress:
         """Commit the handler's changes, the dead letters and the offset in one transaction."""
         to = chunk[-1].offset + 1
         try:
-            async with self._store.advance(claim, to, batch.seen) as tx:
-                await self._deliverer.deliver([item.event for item in batch.due], tx, must_stop)
+            async with self._advance(claim, to, batch.seen, has_peers=self._has_peers()) as tx:
+                await self._deliverer.deliver([i.event for i in batch.due], tx, self._must_stop)
                 await self._add_dead_letters(tx, claim.key, batch.waiting)
         except HandlerFailedError as e:
             index = None if e.index is None else _record_index(chunk, batch, e.index)
@@ -279,17 +320,19 @@ class Applier:
         return _Progress(replace(claim, next_offset=to), len(chunk))
 
     async def _at_least_once(
-        self,
-        claim: PartitionOwnership,
-        chunk: Sequence[InboundRecord],
-        batch: EventBatch,
-        must_stop: Callable[[], bool],
+        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
     ) -> _Progress:
         """Call the handler, then store the offset after the last success."""
         applied, failure = len(chunk), None
+        lock = locks_of(self._store).delivery(claim) if batch.due else nullcontext(bool)
         try:
-            async with locks_of(self._store).delivery(claim) if batch.due else nullcontext():
-                await self._deliverer.deliver([item.event for item in batch.due], None, must_stop)
+            async with lock as is_lost:
+                if is_lost() or self._have_partitions_moved:
+                    return _Progress(claim)
+                events = [item.event for item in batch.due]
+                await self._deliverer.deliver(events, None, lambda: is_lost() or self._must_stop())
+        except FormerOwnerError as e:
+            return _Progress(claim, 0, Failure(None, e))
         except BatchInterruptedError as e:
             applied = _record_index(chunk, batch, e.index)
         except HandlerFailedError as e:

@@ -19,7 +19,7 @@ from bridge.projections.handlers.calling import HandlerCaller
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.time_limit import HandlerTimeoutError
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import is_conflict, is_duplicate, is_outage, is_transient
+from bridge.projections.stores.base import FormerOwnerError, is_conflict, is_outage, is_transient
 from bridge.projections.stores.control import PartitionFailure, control_of
 from bridge.projections.worker.batches import BatchItem, log_fields
 
@@ -27,14 +27,8 @@ __all__ = ["Failure", "FailurePolicy", "Retries", "now_ms", "now_s"]
 
 _log = get_logger("bridge.projection")
 
-_TURNS_S: Final = 30.0
-"""For this long after a conflict, each batch keeps those of other workers out.
-
-Otherwise the worker that holds a shared row most of the time would win every conflict.
-"""
-
 _PROMPT_REPEATS: Final = 3
-"""After so many conflicts in a row, the rival is no batch, and the database counts as busy."""
+"""So many conflicts in a row are repeated at once. After that the database counts as busy."""
 
 _HOOK_S: Final = 10.0
 
@@ -47,14 +41,12 @@ class Failure:
         index: the index of the failed record; None if it may be any of the batch.
         gone: the connection is broken, so the claim may be lost.
         item: the failed record's event, if it is known and has one.
-        had_turn: no other worker's batch ran at the same time.
     """
 
     index: int | None
     error: BaseException
     gone: bool = False
     item: BatchItem | None = None
-    had_turn: bool = False
 
 
 @dataclass(slots=True)
@@ -97,15 +89,9 @@ class FailurePolicy:
         self._projection = projection
         self._store = projection.store
         self._pause = pause
-        self._turns_end_s = 0.0
         self.retries: dict[PartitionKey, Retries] = defaultdict(
             lambda: Retries(RetryPolicy(projection.attempts, pause))
         )
-
-    @property
-    def takes_turns(self) -> bool:
-        """Whether the next batch is to keep other workers' batches out."""
-        return now_s() < self._turns_end_s
 
     async def recover(
         self,
@@ -120,8 +106,12 @@ class FailurePolicy:
             OperatorError: an event has used up its attempts.
         """
         retries, record = self.retries[claim.key], chunk[failure.index or 0]
-        if self._is_conflict(failure):
-            self._turns_end_s, retries.conflicts = now_s() + _TURNS_S, retries.conflicts + 1
+        if isinstance(failure.error, FormerOwnerError):
+            self._wait(claim.key, failure.error)
+            return
+        _log.debug("failure_details", exc_info=failure.error, **log_fields(claim.key, record))
+        if self._projection.delivery == "exactly_once" and is_conflict(self._store, failure.error):
+            retries.conflicts += 1
             if retries.conflicts <= _PROMPT_REPEATS:
                 _log.debug(
                     "conflict", error=cause_of(failure.error), **log_fields(claim.key, record)
@@ -149,14 +139,6 @@ class FailurePolicy:
                 retries.suspects = range(chunk[0].offset, chunk[-1].offset + 1)
             else:
                 await self._use_attempt(claim, record, applied, failure)
-
-    def _is_conflict(self, failure: Failure) -> bool:
-        """Two handlers that find a row missing both insert it, which only a turn rules out."""
-        if self._projection.delivery != "exactly_once":
-            return False
-        return is_conflict(self._store, failure.error) or (
-            not failure.had_turn and is_duplicate(self._store, failure.error)
-        )
 
     def _wait(self, key: PartitionKey, error: UnavailableError) -> None:
         retries = self.retries[key]

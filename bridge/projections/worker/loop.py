@@ -78,6 +78,7 @@ class Worker:
             self._barrier.require_duplicate,
             self._releasing.is_set,
             is_relayed,
+            lambda: not self._partitions <= self.owned,
         )
         self.blocking_call = self._applier.blocking_call
         self._foreign_stores = ForeignStoreWatch(projection, consumer)
@@ -120,7 +121,7 @@ class Worker:
     def stop(self) -> None:
         """Request a clean shutdown: finish the batch in flight unless it is slow."""
         self._stopping = True
-        self._releasing.set()
+        self._release()
 
     async def run(self) -> None:
         """Run until stopped.
@@ -189,7 +190,7 @@ class Worker:
 
     async def revoked(self) -> None:
         """Drop all claims, after waiting up to `REVOCATION_S` for the batch in flight."""
-        self._releasing.set()
+        self._release()
         try:
             async with asyncio.timeout(REVOCATION_S), self._batch:
                 pass
@@ -202,7 +203,7 @@ class Worker:
     def assigned(self) -> None:
         """Drop all claims, so that they are renewed: the consumer has lost its positions."""
         self._assignment += 1
-        self._applier.forget_errors()
+        self._applier.partitions_moved()
         self._claims.clear()
 
     async def caught_up(self) -> bool:
@@ -249,6 +250,10 @@ class Worker:
             control = None if self._stopping else control_of(self._store)
             waiting = await control.waiting(self._projection.name) if control else ()
         return sum(entity.events for entity in waiting)
+
+    def _release(self) -> None:
+        self._releasing.set()
+        self._applier.stop_waiting()
 
     async def _pause(self, ms: float) -> bool:
         """Wait for `ms`. Return True, at once, if the worker must release its partitions."""

@@ -264,7 +264,7 @@ def test_a_slow_batch_ends_between_two_events(tmp_path, monkeypatch, kind):
     model = Model(tmp_path, kind)
     model.bad = set()
     model.applier._sizer.events = 500
-    monkeypatch.setattr("bridge.projections.worker.applier.TURN_S", -1)
+    monkeypatch.setattr("bridge.projections.worker.applier.SLICE_S", -1)
     model.stop_at = "a2"
 
     async def play(_):

@@ -148,7 +148,30 @@ def test_a_slow_or_hung_handler_is_an_error_until_its_event_is_applied():
     assert at_first is applier.error is None
     assert "event 'a'/1 takes longer than 0.05 s" in slow.what
     assert "event 'a'/1: the handler did not return" in hung.what
-    assert [line["event"] for line in logs][:2] == ["handler_slow", "event_failed"]
+    assert [line["event"] for line in logs][:3] == [
+        "handler_slow",
+        "failure_details",
+        "event_failed",
+    ]
+
+
+def test_without_a_limit_a_slow_call_is_reported_and_runs_on():
+    ahead_s, errors = [0.0], []
+
+    async def handler(_):
+        asyncio.get_running_loop().time = lambda: time.monotonic() + ahead_s[0]
+        for _ in range(10):
+            ahead_s[0] += 1_000
+            await asyncio.sleep(0.001)
+        errors.append(applier.error)
+
+    projection = Projection("totals", ["orders"], handler, MemoryStore(), "at_least_once")
+    applier = new_applier(projection)
+    with capture_logs() as logs:
+        _feed(projection, ["a1"], applier)
+    [slow] = errors
+    assert "event 'a'/1 takes longer than 30 s" in slow.what
+    assert [line["event"] for line in logs] == ["handler_slow"]
 
 
 # --- outages and the hook ----------------------------------------------------------------------
@@ -205,6 +228,21 @@ def test_the_hook_gets_each_exception_with_its_event(kind):
         )
     assert reported == [(error, 2) for error in raised]
     assert sum(line["event"] == "on_failure_failed" for line in logs) == 3 * (kind == "broken")
+
+
+def test_only_the_debug_level_shows_why_an_event_became_a_dead_letter(caplog):
+    def handler(event, _):
+        raise ValueError(f"no rate for {event.persistence_id}")
+
+    options = {"on_error": "dead_letter", "attempts": 1}
+    projection = Projection("totals", ["orders"], handler, MemoryStore(), **options)
+    repairs, shown = Repairs(projection, "ada"), []
+    for level, entity in (("INFO", "a"), ("DEBUG", "b")):
+        caplog.set_level(level, "bridge")
+        _feed(projection, ["a1", "b1"][: len(shown) + 1])
+        asyncio.run(repairs.retry(EntityKey("/shop/orders", entity.encode())))
+        shown.append(caplog.text.count(f"ValueError: no rate for {entity}"))
+    assert shown == [0, 2]
 
 
 # --- concurrency -------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
+from hashlib import sha256
 from typing import Any, ClassVar, Final, TypeVar
 
 from sqlalchemy import Dialect, Executable, Table, select
@@ -37,16 +38,16 @@ class StoreDialect(ABC):
 
     Attributes:
         requires_control: the store never runs without the tables of `StoreControl`.
-        isolation_level: the lowest at which no update is lost.
         has_control: those tables exist.
+        schema: that of the tables, as `find_schema` has returned it.
     """
 
     guard: ClassVar[type[TransactionGuard]]
     requires_control: ClassVar[bool] = True
-    isolation_level: ClassVar[str] = "SERIALIZABLE"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         self.has_control = False
+        self.schema = ""
         self._tables = tables
         self._quote = dialect.identifier_preparer
         self._names = {
@@ -56,6 +57,15 @@ class StoreDialect(ABC):
 
     async def isolate(self, connection: AsyncConnection, level: str) -> None:  # noqa: B027
         """Choose the isolation level of the transaction that is about to begin."""
+
+    async def find_schema(self, connection: AsyncConnection) -> str:  # noqa: ARG002
+        """Return the schema that has the tables, whether or not the store was given its name."""
+        return ""
+
+    def lock_number(self, *names: object) -> int:
+        """Return the key of an advisory lock, which differs from those of other read models."""
+        digest = sha256(repr((self.schema, *names)).encode()).digest()
+        return int.from_bytes(digest[:7])
 
     async def end_abandoned(self, connection: AsyncConnection) -> None:  # noqa: B027
         """Roll back batches that have outlived their connections, and still hold locks."""

@@ -41,6 +41,11 @@ class MysqlStoreDialect(StoreDialect):
         super().__init__(tables, dialect)
         self._dialect: Any = dialect
 
+    async def find_schema(self, connection: AsyncConnection) -> str:
+        return self._tables.metadata.schema or str(
+            await connection.scalar(text("SELECT DATABASE()"))
+        )
+
     async def end_abandoned(self, connection: AsyncConnection) -> None:
         """Version 0.2.0 used XA, and a crash of MariaDB left its one-phase commits prepared.
 

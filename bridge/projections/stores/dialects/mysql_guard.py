@@ -15,6 +15,7 @@ from sqlalchemy import Connection, event
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.projections.stores.errors import code_of, is_busy
 from bridge.projections.stores.transaction_guard import ENDED, TransactionGuard
+from bridge.projections.stores.turns import TURN_WAIT_S, Turn, TurnNotTakenError
 
 __all__ = ["MysqlGuard", "ends_transaction"]
 
@@ -42,22 +43,22 @@ class MysqlGuard(TransactionGuard):
     """Implements `TransactionGuard`."""
 
     refuses_commits = False
-    _restore: str | None = None
+    _restore: tuple[str, ...] = ()
     _is_watching = _has_refused = False
 
-    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:
-        run = self._connection.exec_driver_sql
-        event.listen(self._connection.sync_connection, "rollback", self._roll_back)
-        # Neither server has settings that end with the transaction.
-        limits = {
-            "wait_timeout": math.ceil(self._max_idle_s),
-            "innodb_lock_wait_timeout": lock_wait_s,
-        }
-        if limits := {name: value for name, value in limits.items() if value}:
-            saved = (f"@bridge_{name} = @@{name}, @@{name} = {s}" for name, s in limits.items())
-            await run(f"SET {', '.join(saved)}")
-            self._restore = "SET " + ", ".join(f"@@{name} = @bridge_{name}" for name in limits)
-        await run(f"SET TRANSACTION ISOLATION LEVEL {isolation_level}")
+    async def begin(self, lock_wait_s: int | None, isolation_level: str | None) -> None:
+        await self._set_limits(lock_wait_s)
+        await self._isolate(isolation_level)
+
+    async def begin_in_turn(self, turn: Turn, isolation_level: str | None) -> None:
+        run, name = self._connection.exec_driver_sql, f"'bridge_turn_{turn.number}'"
+        await self._set_limits(None)
+        self._restore = (*self._restore, f"@bridge_turn = RELEASE_LOCK({name})")
+        if not (await run(f"SELECT GET_LOCK({name}, {TURN_WAIT_S})")).scalar():
+            raise TurnNotTakenError
+        if await turn.note_progress(self._connection):
+            await run("COMMIT")  # or the handler would read from that statement's snapshot
+        await self._isolate(isolation_level)
 
     async def start(self) -> None:
         await self._connection.exec_driver_sql("SAVEPOINT bridge_guard")
@@ -73,10 +74,26 @@ class MysqlGuard(TransactionGuard):
 
     async def commit(self) -> None:
         run = self._connection.exec_driver_sql
-        if self._restore is not None:
+        if self._restore:
             await run("COMMIT")  # first: the idle time is limited for as long as locks are held
-            await run(self._restore)
+            await run(f"SET {', '.join(self._restore)}")
         await super().commit()
+
+    async def _set_limits(self, lock_wait_s: int | None) -> None:
+        event.listen(self._connection.sync_connection, "rollback", self._roll_back)
+        # Neither server has settings that end with the transaction.
+        limits = {
+            "wait_timeout": math.ceil(self._max_idle_s),
+            "innodb_lock_wait_timeout": lock_wait_s,
+        }
+        if limits := {name: value for name, value in limits.items() if value}:
+            saved = (f"@bridge_{name} = @@{name}, @@{name} = {s}" for name, s in limits.items())
+            await self._connection.exec_driver_sql(f"SET {', '.join(saved)}")
+            self._restore = tuple(f"@@{name} = @bridge_{name}" for name in limits)
+
+    async def _isolate(self, level: str | None) -> None:
+        if level is not None:
+            await self._connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {level}")
 
     async def _prove_intact(self) -> None:
         await self._connection.exec_driver_sql("RELEASE SAVEPOINT bridge_guard")
@@ -100,16 +117,16 @@ class MysqlGuard(TransactionGuard):
                 delattr(self._driver, name)
 
     def _roll_back(self, connection: Connection) -> None:
-        """Roll back, and then restore the settings."""
-        restore, self._restore = self._restore, None
+        """Roll back, and then restore the settings and give up the turn."""
+        restore, self._restore = self._restore, ()
         self._stop_watching()
         if connection.invalidated:
             return
         try:
             super()._roll_back(connection)
-            if restore is not None:
+            if restore:
                 with closing(connection.connection.cursor()) as cursor:
-                    cursor.execute(restore)
+                    cursor.execute(f"SET {', '.join(restore)}")
         except BaseException as e:
             connection.invalidate()  # the server rolls back when the connection closes
             if not isinstance(e, Exception):

@@ -12,67 +12,27 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.projections.stores.dialects.base import HEAD, LATE, WAITING, StoreDialect
-from bridge.projections.stores.errors import code_of
+from bridge.projections.stores.dialects.postgres_guard import PostgresGuard
 from bridge.projections.stores.tables import ProjectionTables
-from bridge.projections.stores.transaction_guard import IN_FAILED_TRANSACTION, TransactionGuard
 
 __all__ = ["PostgresStoreDialect"]
 
 _TABLES_LOCK: Final = 0x6272_6964_6765  # any number that all workers share
 
-# PostgreSQL evaluates a cursor WITH HOLD when its transaction commits. This one fails then, and
-# the failure rolls back. A cursor ends with its transaction, so closing it proves that none ended.
-_DECLARE: Final = (
-    "DECLARE bridge_guard CURSOR WITH HOLD FOR "
-    "SELECT current_setting('bridge.a_handler_must_not_commit')"
+_SCHEMA: Final = text(
+    "SELECT CAST(CAST(relnamespace AS regnamespace) AS text) FROM pg_class "
+    "WHERE oid = to_regclass(:name)"
 )
-
 _IDS: Final = "CAST(CAST(:ids AS text) AS bytea[])"
 _SOURCE: Final = {"projection": ":projection", "topic": ":topic", "source": ":source"}
 _ENTITY: Final = _SOURCE | {"entity": "wanted.id"}
-_PSYCOPG_IDLE, _PSYCOPG_IN_ERROR = 0, 3
-
-
-class _PostgresGuard(TransactionGuard):
-    _limits_lock_waits = False
-
-    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:  # noqa: ARG002
-        run = self._connection.exec_driver_sql
-        if lock_wait_s is not None:
-            self._limits_lock_waits = True
-            await run(f"SET LOCAL lock_timeout = '{lock_wait_s}s'")
-        await run(f"SET LOCAL idle_in_transaction_session_timeout = {int(self._max_idle_s * 1000)}")
-
-    async def start(self) -> None:
-        if self._limits_lock_waits:
-            await self._connection.exec_driver_sql("SET LOCAL lock_timeout TO DEFAULT")
-        await self._connection.exec_driver_sql(_DECLARE)
-        await super().start()
-
-    async def _prove_intact(self) -> None:
-        await self._connection.exec_driver_sql("CLOSE bridge_guard")
-
-    def _is_idle(self) -> bool:
-        driver = self._driver
-        if hasattr(driver, "pgconn"):
-            return bool(driver.pgconn.transaction_status == _PSYCOPG_IDLE)
-        return not driver.is_closed() and not driver.is_in_transaction()
-
-    async def _hides_abort(self, error: BaseException | None, *, failed: bool) -> bool:
-        if failed or self._connection.closed:
-            return False
-        if hasattr(self._driver, "pgconn"):
-            return bool(self._driver.pgconn.transaction_status == _PSYCOPG_IN_ERROR)
-        refusal = None if error is None else await self._ping()  # asyncpg hides the status
-        return refusal is not None and code_of(refusal) == IN_FAILED_TRANSACTION
 
 
 class PostgresStoreDialect(StoreDialect):
     """Implements `StoreDialect` with one statement for all entities of a batch."""
 
-    guard = _PostgresGuard
+    guard = PostgresGuard
     requires_control = False  # a role that ran version 0.1.0 may be unable to create tables
-    isolation_level = "REPEATABLE READ"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
@@ -82,6 +42,9 @@ class PostgresStoreDialect(StoreDialect):
     async def isolate(self, connection: AsyncConnection, level: str) -> None:
         # The driver sends it with BEGIN. SET TRANSACTION would fail after a listener's query.
         await connection.execution_options(isolation_level=level)
+
+    async def find_schema(self, connection: AsyncConnection) -> str:
+        return str(await connection.scalar(_SCHEMA, {"name": self._names[self._tables.offsets]}))
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         await connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})")

@@ -17,7 +17,7 @@ __all__ = ["SqliteStoreDialect"]
 
 
 class _SqliteGuard(TransactionGuard):
-    async def begin(self, lock_wait_s: int | None, isolation_level: str) -> None:  # noqa: ARG002
+    async def begin(self, lock_wait_s: int | None, isolation_level: str | None) -> None:  # noqa: ARG002
         self._max_idle_s = 0  # SQLite ends no transaction, and has one time-out for all locks
 
     async def start(self) -> None:

@@ -1,0 +1,90 @@
+"""The turn: a lock that lets one batch of a projection run at a time.
+
+It is held by the batch's own connection. So it needs no second one, and a batch that has lost it,
+such as a frozen worker's, cannot commit. Each `TransactionGuard` takes it in its database's way.
+"""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
+
+from sqlalchemy import Select, and_, func, select
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.core.projection.offsets import PartitionKey
+from bridge.logs import get_logger
+from bridge.projections.stores.base import ConflictError
+from bridge.projections.stores.tables import ProjectionTables, matching
+
+__all__ = ["TURN_WAIT_S", "Turn", "TurnNotTakenError", "progress_of_others"]
+
+_log = get_logger("bridge.projection")
+
+TURN_WAIT_S: Final = 600
+"""After this time a worker queues again, because the driver would give up on a silent server."""
+
+_REPORT_S: Final = 30.0
+
+
+class TurnNotTakenError(Exception):
+    """Other batches have had the turn for `TURN_WAIT_S`."""
+
+
+class Turn:
+    """One batch's turn.
+
+    A worker of version 0.3.0 takes none, and relies on its isolation level. That protects its own
+    updates, so it is enough to repeat each batch during which such a worker has committed.
+
+    Args:
+        number: the key of the lock.
+        progress: a query whose result changes with every other batch; None if there are none.
+    """
+
+    def __init__(self, projection: str, number: int, progress: Select[Any] | None = None) -> None:
+        self._projection = projection
+        self.number = number
+        self._progress = progress
+        self._before: object = None
+        self._is_noted = False
+
+    @contextmanager
+    def awaited(self) -> Iterator[None]:
+        """Enclose the wait for the lock, and report a long one."""
+        report = partial(_log.warning, "turn_delayed", projection=self._projection)
+        timer = asyncio.get_running_loop().call_later(_REPORT_S, report)
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+    async def note_progress(self, connection: AsyncConnection) -> bool:
+        """Call this once the lock is held. Return whether it has read a table."""
+        if self._progress is not None:
+            self._before, self._is_noted = await connection.scalar(self._progress), True
+        return self._is_noted
+
+    async def confirm(self, connection: AsyncConnection) -> None:
+        """Raise ConflictError if another batch has committed since `note_progress`."""
+        if self._progress is None or not self._is_noted:
+            return
+        latest = self._progress
+        if connection.dialect.name != "postgresql":  # InnoDB's plain reads may show a snapshot
+            latest = latest.with_for_update(read=True, skip_locked=True)
+        if await connection.scalar(latest) != self._before:
+            _log.info("turn_ignored", projection=self._projection)
+            raise ConflictError(
+                "read model: another worker has committed during this worker's turn",
+                "give all workers the same version and the same setting of `parallel`",
+                code="database-unavailable",
+            )
+
+
+def progress_of_others(tables: ProjectionTables, key: PartitionKey) -> Select[Any]:
+    """Return the query for the sum of the offsets of a projection's other partitions."""
+    offsets = tables.offsets
+    is_own = and_(*matching(offsets, topic=key.topic, partition=key.partition))
+    total = func.coalesce(func.sum(offsets.c.next_offset), 0)
+    return select(total).where(offsets.c.projection == key.projection, ~is_own)
