@@ -1,36 +1,30 @@
-"""``python -m benchmarks.workers``: what `concurrency` gains, and what isolation costs."""
+"""``python -m benchmarks.workers``: what `concurrency` and `parallel` gain, and what turns cost."""
 
 import argparse
-import asyncio
+import os
+import subprocess
+import sys
 import tempfile
-import time
-import uuid
-import zlib
-from collections.abc import Callable, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import Any
 
-from sqlalchemy import text
-from sqlalchemy.ext.asyncio import AsyncConnection
-
+from benchmarks import worker_rates
 from benchmarks.drain import measure_relay
 from benchmarks.setting import TAG, open_setting
-from bridge.config import Config, load_config
+from benchmarks.worker_rates import ROWS_PER_PARTITION, slow_rate, write_back_rate
+from bridge.config import load_config
 from bridge.logs import configure_logging
-from bridge.projections import Event, Projection, SqlStore
 from tests.projections.stores.databases import run_sql
 from tests.services import resolve_mysql
+from tests.upgrade.releases import RELEASES, extract
 
 __all__: list[str] = []
 
 _WORKERS = 3
 _ROWS = 60_000
-_SHARED_ROWS = 20
-_READ = text("SELECT n FROM totals WHERE id = :id")
-_WRITE = text("UPDATE totals SET n = :n WHERE id = :id")
+_NETWORK_S = 0.002
 
 
 def main() -> None:
@@ -39,31 +33,41 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3, help="of each measurement")
     options = parser.parse_args()
+    compare, seconds, release = partial(_compare, options.rounds), options.seconds, [*RELEASES][-1]
     configure_logging("error")
     with (
         tempfile.TemporaryDirectory() as folder,
+        tempfile.TemporaryDirectory() as released,
         open_setting(Path(folder)) as setting,
         resolve_mysql("mariadb").start() as mariadb,
     ):
+        extract(release, Path(released))
         path = setting.write_config(topics={"partitions": _WORKERS})
         setting.fill(_ROWS)
         measure_relay(setting, _ROWS, path)
         config = load_config(path, {})
-        slow = partial(_slow_rate, config, options.seconds, setting.url)
-        _compare("concurrency 32 / 1", partial(slow, 32), partial(slow, 1), options.rounds)
+        slow = partial(slow_rate, config, TAG, seconds, setting.url)
+        compare("concurrency 32 / 1", partial(slow, 32), partial(slow, 1))
         for name, url in (("PostgreSQL", setting.url), ("MariaDB", mariadb.create_database())):
             run_sql(url, "CREATE TABLE totals (id integer PRIMARY KEY, n bigint NOT NULL)")
-            ids = ", ".join(f"({n}, 0)" for n in range(_SHARED_ROWS * _WORKERS))
+            ids = ", ".join(f"({n}, 0)" for n in range(ROWS_PER_PARTITION * _WORKERS))
             run_sql(url, f"INSERT INTO totals VALUES {ids}")
-            for rows in ("own", "shared"):
-                rate = partial(_isolated_rate, config, options.seconds, url, rows)
-                label = f"{name}, {rows} rows: default / READ COMMITTED"
-                _compare(
-                    label, partial(rate, None), partial(rate, "READ COMMITTED"), options.rounds
+            for size in (500, 10):
+                alone = partial(_in_a_process, path, TAG, seconds, url, size)
+                compare(
+                    f"{name}, one worker, batches of {size}: this code / {release}",
+                    partial(alone, code=Path(__file__).parents[1]),
+                    partial(alone, code=Path(released)),
                 )
+            rate = partial(write_back_rate, config, TAG, seconds, url, wait_s=_NETWORK_S)
+            three = partial(rate, _WORKERS)
+            compare(f"{name}: three workers / one", three, partial(rate, 1))
+            compare(
+                f"{name}, three workers: parallel / default", partial(three, parallel=True), three
+            )
 
 
-def _compare(label: str, one: Callable[[], float], other: Callable[[], float], rounds: int) -> None:
+def _compare(rounds: int, label: str, one: Callable[[], float], other: Callable[[], float]) -> None:
     pairs = [(one(), other()) for _ in range(rounds)]
     ratios = [a / b for a, b in pairs]
     rates = " / ".join(f"{median(side):,.0f}" for side in zip(*pairs, strict=True))
@@ -71,65 +75,9 @@ def _compare(label: str, one: Callable[[], float], other: Callable[[], float], r
     print(f"{label}: {median(ratios):.2f} ({spread}); {rates} events/s", flush=True)
 
 
-def _slow_rate(config: Config, seconds: float, url: str, concurrency: int) -> float:
-    at_work: dict[int, int] = {}
-
-    async def handler(event: Event) -> None:
-        at_work[0] = event.partition
-        await asyncio.sleep(0.02)
-
-    projection = Projection(
-        _name(), [TAG], handler, SqlStore(url), "at_least_once", concurrency=concurrency
-    )
-    return asyncio.run(_rate(config, seconds, [projection], at_work))
-
-
-def _isolated_rate(config: Config, seconds: float, url: str, rows: str, level: Any) -> float:
-    at_work: dict[int, int] = {}
-
-    async def handler(worker: int, event: Event, tx: AsyncConnection) -> None:
-        at_work[worker] = event.partition
-        row = zlib.crc32(event.persistence_id.encode()) % _SHARED_ROWS
-        key = {"id": row + (event.partition * _SHARED_ROWS if rows == "own" else 0)}
-        found = await tx.scalar(_READ, key)
-        await asyncio.sleep(0.002)  # as for a database across a network
-        await tx.execute(_WRITE, key | {"n": found + 1})
-
-    name = _name()
-    workers = [
-        Projection(name, [TAG], partial(handler, worker), SqlStore(url, isolation_level=level))
-        for worker in range(_WORKERS)
-    ]
-    return asyncio.run(_rate(config, seconds, workers, at_work))
-
-
-async def _rate(
-    config: Config, seconds: float, workers: Sequence[Projection], at_work: dict[int, int]
-) -> float:
-    """Return the committed events per second, from a commit after all workers have begun."""
-
-    async def after_a_commit() -> tuple[float, int]:
-        offsets: list[int] = []
-        while len(set(offsets)) < 2:
-            stored = await workers[0].store.stored(workers[0].name)
-            offsets.append(sum(one.next_offset for one in stored.values()))
-            await asyncio.sleep(0.02)
-        return time.monotonic(), offsets[-1]
-
-    async with AsyncExitStack() as running:
-        for worker in workers:
-            await running.enter_async_context(worker.running(config))
-        while len(set(at_work.values())) < len(workers):
-            await asyncio.sleep(0.05)
-        await asyncio.sleep(1)  # batches start small
-        began_s, before = await after_a_commit()
-        await asyncio.sleep(seconds)
-        ended_s, after = await after_a_commit()
-    return (after - before) / (ended_s - began_s)
-
-
-def _name() -> str:
-    return f"workers-{uuid.uuid4().hex}"
+def _in_a_process(*arguments: object, code: Path) -> float:
+    command = [sys.executable, "-P", worker_rates.__file__, *map(str, arguments)]
+    return float(subprocess.check_output(command, env=os.environ | {"PYTHONPATH": str(code)}))
 
 
 if __name__ == "__main__":
