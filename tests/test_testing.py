@@ -176,3 +176,9 @@ def test_a_journal_is_created_in_a_schema(database_url):
     with engine.begin() as connection:
         create_journal(connection, schema="log")
         assert writer.last_sequence_nr(connection, "a", schema="log") == 0
+
+
+def test_made_events_are_replayed_only_on_request() -> None:
+    event = writer.Event(type="OrderPlaced", payload={})
+    assert [one.replayed for one in make_events("order-1", event)] == [False]
+    assert [one.replayed for one in make_events("order-1", event, replayed=True)] == [True]

@@ -9,6 +9,7 @@ from typing import Any
 from bridge.envelope.inbound import Event
 from tests.simulation.network import NetworkModel
 from tests.simulation.plan import Plan, RandomStreams
+from tests.simulation.read_model_oracle import Replayed
 
 __all__ = ["DeadlockError", "Handlers"]
 
@@ -56,7 +57,8 @@ class Handlers:
 
     def _append(self, event: Event, tx: dict[Any, Any]) -> None:
         row, key = (event.topic, event.persistence_id), (event.persistence_id, event.sequence_nr)
-        tx[row] = (*tx.get(row, ()), event.sequence_nr)
+        number = Replayed(event.sequence_nr) if event.replayed else event.sequence_nr
+        tx[row] = (*tx.get(row, ()), number)
         if self._is_bad(key):
             self._counts["bad_event"] += 1
             raise ValueError("this event cannot be applied for a while")

@@ -5,10 +5,14 @@ from collections.abc import Callable, Iterable, Mapping
 
 from bridge.core.projection.offsets import IncomingEvent
 
-__all__ = ["ReadModelOracle", "Rows"]
+__all__ = ["ReadModelOracle", "Replayed", "Rows"]
 
 Rows = Mapping[tuple[str, str], tuple[int, ...]]
 """The read model: the sequence numbers in the order applied, by topic and entity."""
+
+
+class Replayed(int):
+    """The sequence number of an event that came with `replayed` set."""
 
 
 class ReadModelOracle:
@@ -29,6 +33,8 @@ class ReadModelOracle:
         self._expected = self._published.copy()
         self._passed_events: Counter[tuple[str, str]] = Counter()
         self._passed: dict[tuple[str, int], int] = {}
+        self._applied: Rows = {}
+        self._before_reset: dict[tuple[str, str], set[int]] = defaultdict(set)
 
     def publish(self, topic: str, entity: str, number: int) -> None:
         """Record an event in the topic that the projection takes it from."""
@@ -55,17 +61,25 @@ class ReadModelOracle:
             applied, published = rows.get(key, ()), self._expected.get(key, ())
             if applied != published[: len(applied)]:
                 self._require(False, f"{key} has applied {applied} of {published}")
+            for number in applied[len(self._applied.get(key, ())) :]:
+                if (is_flagged := isinstance(number, Replayed)) != (
+                    number in self._before_reset[key]
+                ):
+                    self._require(False, f"{key} has got {number} with replayed={is_flagged}")
             lacking.update((key[1], number) for number in published[len(applied) :])
             if (passed := self._passed_events[key]) > len(applied):
                 waiting = sorted(published[len(applied) : passed])
                 self._expected[key] = (*applied, *waiting, *published[passed:])
         self._require(lacking <= self.unapplied, "a commit has undone applied events")
         self._counts["events_applied"] += len(self.unapplied - lacking)
-        self.unapplied = lacking
+        self.unapplied, self._applied = lacking, dict(rows)
 
     def reset(self, rows: Rows) -> None:
         """Check that a reset has emptied the read model, and expect every event again."""
         self._require(not rows, f"{rows} has survived a reset")
+        for key, numbers in self._applied.items():
+            self._before_reset[key].update(numbers)
+        self._applied = {}
         self._passed.clear()
         self._passed_events.clear()
         self._expected = self._published.copy()
