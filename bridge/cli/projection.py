@@ -4,6 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -13,6 +14,7 @@ from bridge.cli.catching_up import show_catching_up
 from bridge.cli.confirmation import confirm, require_terminal, yes_option
 from bridge.cli.options import json_option
 from bridge.cli.progress import StepProgress
+from bridge.cli.signals import cancelled_by_sigterm
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
 
@@ -176,14 +178,17 @@ def repair(target: str, work: "Callable[[Projection, Repairs], Awaitable[T]]") -
 
 
 def _with_store(target: str, work: "Callable[[Projection], Awaitable[T]]") -> T:
+    from bridge.projections.handlers.hosting import HandlerHost
     from bridge.projections.loader import load_projection
     from bridge.projections.stores.base import opened
 
     loaded = load_projection(target)
 
     async def run() -> T:
-        async with opened(loaded.store):
-            return await work(loaded)
+        # Django's `on_commit` functions have to finish when the store closes.
+        with cancelled_by_sigterm() if isinstance(loaded.store, HandlerHost) else nullcontext():
+            async with opened(loaded.store):
+                return await work(loaded)
 
     return asyncio.run(run())
 

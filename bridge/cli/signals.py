@@ -1,12 +1,14 @@
 """Handlers for SIGTERM and SIGINT."""
 
 import signal
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import FrameType
 
 from bridge.kafka.client.deadline import shorten_waits
 
-__all__ = ["DeferredInterrupt", "StopRequest"]
+__all__ = ["DeferredInterrupt", "StopRequest", "cancelled_by_sigterm"]
 
 
 class StopRequest:
@@ -60,3 +62,29 @@ class DeferredInterrupt:
     def _note(self) -> None:
         self.check()
         self._received = True
+
+
+@contextmanager
+def cancelled_by_sigterm() -> Iterator[None]:
+    """Let SIGTERM cancel the current task, and take effect once the block has cleaned up."""
+    import asyncio  # noqa: PLC0415 - most commands do without it
+
+    task, received = asyncio.current_task(), False
+    if task is None or threading.current_thread() is not threading.main_thread():
+        yield
+        return
+
+    def cancel() -> None:
+        nonlocal received
+        received = True
+        task.cancel()
+
+    loop, before = task.get_loop(), signal.getsignal(signal.SIGTERM)
+    loop.add_signal_handler(signal.SIGTERM, cancel)
+    try:
+        yield
+    finally:
+        loop.remove_signal_handler(signal.SIGTERM)
+        signal.signal(signal.SIGTERM, before)
+        if received:
+            signal.raise_signal(signal.SIGTERM)

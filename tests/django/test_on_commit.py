@@ -1,6 +1,8 @@
 """A stop runs every function of `transaction.on_commit`, or says how many it has dropped."""
 
 import asyncio
+import os
+import signal
 import sys
 import threading
 from contextlib import nullcontext
@@ -9,7 +11,8 @@ from functools import partial
 import pytest
 from django.db import transaction
 
-from bridge.core.projection.offsets import PartitionKey
+from bridge.cli.projection import _with_store
+from bridge.core.projection.offsets import EntityKey, PartitionKey
 from bridge.django import DjangoStore
 from bridge.errors import OperatorError
 from bridge.projections import Projection
@@ -28,6 +31,7 @@ from tests.projections.handlers.test_handlers import (
     new_record,
     project,
 )
+from tests.waiting import wait_until
 
 pytestmark = [
     pytest.mark.usefixtures("migrated"),
@@ -183,3 +187,29 @@ def test_a_function_that_exits_does_not_drop_the_others(mails):
 
     project(handler, DjangoStore())
     assert (mails.sent, len(mails.logged("on_commit_failed"))) == (ALL, len(ALL))
+
+
+def test_sigterm_lets_a_command_finish_the_functions(mails, monkeypatch):
+    def terminate():
+        os.kill(os.getpid(), signal.SIGTERM)
+        wait_until(lambda: mails.logged("on_commit_pending"), 60)
+        mails.released.set()
+
+    def handler(event, tx):
+        transaction.on_commit(terminate)
+        mails.all_at_once(event, tx)
+
+    project(lambda *_: 1 / 0, DjangoStore(), attempts=1, on_error="dead_letter")
+    projection = Projection("totals", ["orders"], handler, DjangoStore())
+    monkeypatch.setattr("bridge.projections.loader.load_projection", lambda _: projection)
+    at_exit = []
+    before = signal.signal(signal.SIGTERM, lambda *_: at_exit.extend(mails.sent))
+    try:
+        with pytest.raises(asyncio.CancelledError):
+            _with_store(
+                "a:b",
+                lambda _: Repairs(projection, "ada").retry(EntityKey("/shop/orders", b"anna")),
+            )
+    finally:
+        signal.signal(signal.SIGTERM, before)
+    assert at_exit == ALL

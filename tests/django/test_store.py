@@ -253,9 +253,10 @@ def test_a_lost_connection_uses_no_attempt(url, is_caught):
 
 
 @on_servers
-def test_two_workers_lose_no_update_and_no_attempt():
+@pytest.mark.parametrize("parallel", [False, True])
+def test_two_workers_lose_no_update_and_no_attempt(parallel):
     Total.objects.create(name="all")
-    both_have_read, met = threading.Barrier(2, timeout=60), set()
+    both_have_read, met = threading.Barrier(2 if parallel else 1, timeout=60), set()
 
     def handler(event, _tx):
         total = Total.objects.get()
@@ -266,8 +267,9 @@ def test_two_workers_lose_no_update_and_no_attempt():
         total.save()
 
     async def work(partition):
-        async with DjangoStore() as store:
-            applier = new_applier(Projection("totals", ["orders"], handler, store, attempts=1))
+        async with DjangoStore(isolation_level="SERIALIZABLE" if parallel else None) as store:
+            options = {"attempts": 1, "parallel": parallel}
+            applier = new_applier(Projection("totals", ["orders"], handler, store, **options))
             key = PartitionKey("totals", TOPIC, partition)
             while rest := ALL[(claim := await store.claim(key, "id", 0)).next_offset :]:
                 await applier.apply(claim, [new_record(n, partition) for n in rest])
@@ -314,14 +316,20 @@ def test_a_statement_that_hangs_is_ended():
 
 
 @on_postgres
-@pytest.mark.parametrize("options", [{"pool": {"min_size": 1}}, {"server_side_binding": True}])
-def test_the_options_of_postgresql_are_used(url, use, options):
+@pytest.mark.parametrize(
+    ("options", "level"),
+    [
+        ({"pool": {"min_size": 1}}, "read committed"),
+        ({"server_side_binding": True, "isolation_level": 3}, "repeatable read"),
+    ],
+)
+def test_the_options_of_postgresql_are_used(url, use, options, level):
     use(default=database_settings(url, OPTIONS=options))
     levels = set()
     project(then(lambda: levels.update(sql("SHOW transaction_isolation")))[0], DjangoStore())
-    assert (applied(), levels) == (ALL, {"repeatable read"})
+    assert (applied(), levels) == (ALL, {level})
     with transaction.atomic():
-        assert sql("SHOW transaction_isolation") == ("read committed",)
+        assert sql("SHOW transaction_isolation") == (level,)
 
 
 @on_sqlite
