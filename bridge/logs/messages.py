@@ -109,6 +109,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "on_commit_failed": "A function of Django's `on_commit` has failed; its events stay applied.",
     "on_commit_pending": "Functions of `on_commit` are still to run; a stop waits for them.",
     "on_commit_dropped": "Functions of `on_commit` were dropped; their events may be applied.",
+    "wait_in_transaction": "A wait for a projection has timed out inside an open atomic block.",
     "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
     # Commands

@@ -6,6 +6,7 @@ polled in the loop of a background thread, which all callers in the process shar
 
 import asyncio
 import os
+import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import nullcontext, suppress
@@ -15,16 +16,24 @@ from weakref import WeakKeyDictionary
 
 from bridge.core.model.backoff import Backoff
 from bridge.errors import ConfigError, UnavailableError, shortened
+from bridge.logs import get_logger
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OffsetStore, opened
 from bridge.projections.stores.control import require_control
 from bridge.projections.stores.sql import SqlStore
 
-__all__ = ["wait_for_event", "wait_for_event_sync"]
+__all__ = ["WAIT_IN_ATOMIC", "wait_for_event", "wait_for_event_sync"]
+
+_log = get_logger("bridge.projection")
 
 _Query: TypeAlias = Callable[[OffsetStore[Any]], Awaitable[bool]]
 
 _POLL_PAUSE: Final = Backoff(first_ms=5, max_ms=100)
+
+WAIT_IN_ATOMIC: Final = (
+    "the wait is inside an open atomic block, and no relay sees that block's events before it "
+    "commits. Wait after the block; with ATOMIC_REQUESTS, mark the view non_atomic_requests"
+)
 
 IDLE_S = 2.0
 """How long a copy keeps its connections after a poll. PostgreSQL's DROP DATABASE waits for 5 s."""
@@ -89,9 +98,22 @@ def wait_for_event_sync(projection: ProjectionSpec, *arguments: Any) -> None:
     waiting = asyncio.run_coroutine_threadsafe(wait(), _backgrounds[-1].loop())
     try:
         if timeout := waiting.result():
+            if _is_in_atomic_block():
+                hint = f"{WAIT_IN_ATOMIC}; in a test, use bridge.django.testing.run_inline"
+                timeout.args = (f"{timeout}: {hint}",)
+                # Views catch the error, so its text alone would not be seen.
+                _log.warning("wait_in_transaction", projection=projection.name, hint=hint)
             raise timeout
     finally:
         waiting.cancel()  # after a KeyboardInterrupt
+
+
+def _is_in_atomic_block() -> bool:
+    """Return whether this thread has a transaction of Django's open, without importing Django."""
+    db = sys.modules.get("django.db")
+    if db is None or not sys.modules["django.conf"].settings.configured:
+        return False
+    return any(one.in_atomic_block for one in db.connections.all(initialized_only=True))
 
 
 async def _poll(query: _Query, store: Any) -> bool:

@@ -3,5 +3,4 @@ kafka:
   bootstrap_servers: ${KAFKA_BROKERS}
 journals:
   orders:
-    url: ${DATABASE_URL}
-    layout: bridge
+    layout: bridge  # in Django's database

@@ -1,4 +1,4 @@
-"""The least that Django needs. `bridge.yaml` reads the same DATABASE_URL."""
+"""The least that Django needs. `manage.py bridge` finds the journal in this database."""
 
 import os
 from urllib.parse import unquote, urlsplit

@@ -94,5 +94,5 @@ def test_the_django_readme_runs_as_printed(run_readme):
     assert [line for line in expected.splitlines() if line not in printed] == [], printed
     assert '"orders": 2, "spent_cents": 2490} after the reset' in printed
     assert "status 400" in printed
-    assert "Ran 1 test" in printed
+    assert "Ran 2 tests" in printed
     assert "No changes detected" in printed
