@@ -214,10 +214,9 @@ class SqlStore:
                 await self._forget(connection, claim.key, limit)
 
         database, key = self._database, claim.key
-        turn = database.turn(key.projection, key if claim.has_peers else None)
-        return database.guarded(
-            "writing to the read model", owned, record=record, turn=turn if claim.in_turn else None
-        )
+        beside = key if claim.has_peers else None
+        turn = database.turn(key.projection, beside) if claim.in_turn else None
+        return database.guarded("writing to the read model", owned, record=record, turn=turn)
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         await guard_of(tx).after_handler(failed=failed)

@@ -1,12 +1,11 @@
 """Apply a partition's records to the read model: in order, in batches, and with retries."""
 
-import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
+from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord
@@ -41,6 +40,7 @@ from bridge.projections.worker.batches import (
 )
 from bridge.projections.worker.failures import Failure, FailurePolicy, Retries, now_ms, now_s
 from bridge.projections.worker.ports import PartitionId, WorkerObserver
+from bridge.projections.worker.turn_waits import TurnWaiter
 
 __all__ = ["Applier"]
 
@@ -50,9 +50,6 @@ RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 
 SLICE_S = 1.0
 """After this time a partition gives way to the others, and a stop no longer waits for a batch."""
-
-_LAST_WAIT_S = 3.0
-"""How long a batch goes on waiting for its turn once partitions are being revoked."""
 
 _BATCHES_PER_FETCH = 4
 _LARGE_BATCH = 100
@@ -80,6 +77,7 @@ class Applier:
 
     Attributes:
         fetch_records: how many records to fetch next.
+        stop_waiting: see `TurnWaiter`.
     """
 
     def __init__(
@@ -112,7 +110,8 @@ class Applier:
         self._pause = pause
         self._is_releasing = is_releasing
         self._has_peers = has_peers
-        self._waiting: asyncio.Timeout | None = None
+        self._turns = TurnWaiter(projection, is_releasing)
+        self.stop_waiting = self._turns.stop_waiting
         self._started_s = 0.0
         self._have_partitions_moved = False
         self._failures = FailurePolicy(projection, RETRY_PAUSE)
@@ -134,11 +133,6 @@ class Applier:
         """Blame a call of the handler if the event loop is blocked too long; for any thread."""
         event = self._deliverer.current
         return self._too_slow(event) if event and blocked_s > self._slow_s else None
-
-    def stop_waiting(self) -> None:
-        """Call this when partitions are being revoked, to end a long wait for the turn."""
-        if self._waiting is not None and self._waiting.when() is None:
-            self._waiting.reschedule(now_s() + _LAST_WAIT_S)
 
     def partitions_moved(self) -> None:
         """Call this when partitions may have gone to other workers; `apply` then ends."""
@@ -192,7 +186,7 @@ class Applier:
     async def skip(self, claim: PartitionOwnership, to: int) -> PartitionOwnership | None:
         """Advance the offset without applying events. Return None if the claim was lost."""
         try:
-            async with self._advance(claim, to, (), has_peers=False):
+            async with self._turns.advance(claim, to, (), has_peers=False):
                 pass
         except (ClaimLostError, BatchInterruptedError):
             return None
@@ -268,39 +262,15 @@ class Applier:
         is_late = self._is_releasing() and now_s() > self._started_s + SLICE_S
         return is_late or self._have_partitions_moved
 
-    @asynccontextmanager
-    async def _advance(
-        self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent], *, has_peers: bool
-    ) -> AsyncIterator[object]:
-        """Open a batch's transaction, in its turn if it needs one.
-
-        Raises:
-            BatchInterruptedError: partitions were revoked while it waited.
-        """
-        in_turn = self._projection.delivery == "exactly_once" and not self._projection.parallel
-        claim = replace(claim, in_turn=in_turn, has_peers=has_peers)
-        async with AsyncExitStack() as stack:
-            try:
-                async with asyncio.timeout(None) as waiting:
-                    self._waiting = waiting if in_turn else None
-                    if self._is_releasing():
-                        self.stop_waiting()
-                    tx = await stack.enter_async_context(self._store.advance(claim, to, seen))
-            except TimeoutError:
-                if waiting.expired():
-                    raise BatchInterruptedError(0) from None
-                raise
-            finally:
-                self._waiting, self._started_s = None, now_s()
-            yield tx
-
     async def _exactly_once(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
     ) -> _Progress:
         """Commit the handler's changes, the dead letters and the offset in one transaction."""
         to = chunk[-1].offset + 1
         try:
-            async with self._advance(claim, to, batch.seen, has_peers=self._has_peers()) as tx:
+            has_peers = self._has_peers()
+            async with self._turns.advance(claim, to, batch.seen, has_peers=has_peers) as tx:
+                self._started_s = now_s()  # the wait for the turn must not shrink the batches
                 await self._deliverer.deliver([i.event for i in batch.due], tx, self._must_stop)
                 await self._add_dead_letters(tx, claim.key, batch.waiting)
         except HandlerFailedError as e:

@@ -271,7 +271,7 @@ def test_a_worker_without_turns_makes_no_update_get_lost(url, level):
 
 
 def test_a_revocation_ends_the_wait(url, monkeypatch):
-    monkeypatch.setattr("bridge.projections.worker.applier._LAST_WAIT_S", 0)
+    monkeypatch.setattr("bridge.projections.worker.turn_waits._LAST_WAIT_S", 0)
     store, adding = SqlStore(url), Adding()
     applier = new_applier(Projection("totals", ["orders"], adding, store))
 
