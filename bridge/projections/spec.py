@@ -79,7 +79,7 @@ class ProjectionSpec:
         if self.concurrency > 1 and (self.delivery == "exactly_once" or self.handler is None):
             raise ConfigError(
                 f"{where}: concurrency needs a handler with delivery=at_least_once",
-                "a transaction runs one statement at a time; start more workers instead",
+                "a transaction runs one statement at a time; use more workers with parallel=True",
             )
         first = "event" if self.batch_handler is None else "events"
         arguments = (first, "tx") if self.delivery == "exactly_once" else (first,)
