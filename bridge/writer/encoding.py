@@ -28,6 +28,8 @@ from bridge.writer.models import codec_of
 
 __all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
 
+_KEY_HINT = "convert the keys with str()"
+
 _log = get_logger("bridge.writer")
 
 
@@ -212,6 +214,9 @@ def _json(payload: object) -> bytes:
             default=_json_string,
         )
     except (TypeError, ValueError, RecursionError) as error:
+        if str(error).startswith("keys must be"):  # it goes on to list types that are refused too
+            why = f"payload has a key of type {str(error).rpartition(' ')[2]}, not str"
+            raise FaultError("payload", why, _KEY_HINT) from error
         raise FaultError(
             "payload",
             f"payload cannot be written as JSON: {error}",
@@ -223,6 +228,8 @@ def _json(payload: object) -> bytes:
 
 def _json_string(value: object) -> object:
     """Write a value that JSON lacks as a model's field is written, so that a model can read it."""
+    if isinstance(value, Decimal) and not value.is_finite():
+        raise ValueError("a Decimal is NaN or infinite")
     if isinstance(value, UUID | Decimal | datetime.date | datetime.time | datetime.timedelta):
         return to_jsonable_python(value)
     if is_lazy_string(value):
@@ -239,9 +246,8 @@ def _require_string_keys(payload: object) -> None:
         if isinstance(value, dict):
             for key in value:
                 if not isinstance(key, str):
-                    raise FaultError(
-                        "payload", f"payload has a key of type {type(key).__name__}, not str"
-                    )
+                    why = f"payload has a key of type {type(key).__name__}, not str"
+                    raise FaultError("payload", why, _KEY_HINT)
             pending.extend(value.values())
         elif isinstance(value, list | tuple):
             pending.extend(value)

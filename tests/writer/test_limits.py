@@ -52,7 +52,7 @@ INVALID: list[tuple[dict[str, Any], str, str]] = [
     ({"payload": None}, "payload", "payload is NoneType"),
     ({"payload": [1]}, "payload", "payload is list"),
     ({"payload": {"d": {1}}}, "payload", "set is not JSON serializable"),
-    ({"payload": {date(2024, 1, 1): 1}}, "payload", "keys must be str"),
+    ({"payload": {date(2024, 1, 1): 1}}, "payload", "key of type datetime.date, not str"),
     ({"payload": {"d": float("nan")}}, "payload", "JSON"),
     ({"payload": {"d": float("inf")}}, "payload", "JSON"),
     ({"payload": {"d": [({1: "x"},)]}}, "payload", "key of type int, not str"),

@@ -39,6 +39,19 @@ def test_a_dict_and_a_model_write_a_value_alike(value, string):
     assert {stored(payload) for payload in payloads} == {f'{{"v":["{string}"]}}'}
 
 
+@pytest.mark.parametrize(
+    ("payload", "message"),
+    [
+        ({1: "a"}, "key of type int, not str.*convert the keys"),
+        ({UUID(int=1): "a"}, "key of type UUID, not str.*convert the keys"),
+        ({"a": Decimal("NaN")}, "NaN or infinite"),
+    ],
+)
+def test_what_a_dict_still_cannot_hold(payload, message):
+    with pytest.raises(InvalidEventError, match=f"(?s){message}"):
+        stored(payload)
+
+
 class Pair(NamedTuple):
     label: str
     count: int

@@ -22,7 +22,8 @@ __all__ = ["REANCHOR", "Witness", "mismatch", "new_token", "require_same"]
 
 REANCHOR = (
     "run `bridge cursors reanchor`: it reports how journal and topics differ, and lets relays "
-    "resume; after `pg_upgrade` add --same-history"
+    "resume; after `pg_upgrade` add --same-history. If you have emptied the journal on purpose, "
+    "delete its topics or choose another `app` instead"
 )
 """The hint for a database that no longer matches the cursor."""
 
