@@ -91,6 +91,7 @@ class PartitionOwnership:
         replays: None if no reset has undone any event. Only a reset changes it.
         in_turn: the batch waits until no other batch of the projection runs.
         has_peers: other workers own partitions of the projection.
+        after_conflict: the batch is being repeated.
     """
 
     key: PartitionKey
@@ -101,6 +102,7 @@ class PartitionOwnership:
     replays: ReplayRule | None = field(default=None, compare=False)
     in_turn: bool = False
     has_peers: bool = False
+    after_conflict: bool = False
 
 
 class AppliedEvents:

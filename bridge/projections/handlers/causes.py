@@ -9,7 +9,7 @@ import bridge
 from bridge.drivers.engines import MYSQL_PACKAGES
 from bridge.envelope.inbound import MalformedRecordError
 from bridge.projections.handlers.sessions import flush_location
-from bridge.projections.stores.base import HandlerMisuseError
+from bridge.projections.stores.base import ConflictError, HandlerMisuseError
 
 __all__ = ["cause_of"]
 
@@ -31,6 +31,8 @@ def cause_of(error: BaseException) -> str:
     """Return an error's type, the line of the user's code that caused it, and its SQLSTATE."""
     if isinstance(error, HandlerMisuseError | MalformedRecordError):
         return str(error)
+    if isinstance(error, ConflictError):
+        return error.what
     line, code = flush_location(error) or _users_line(error), next(_database_codes(error), None)
     return type(error).__name__ + (f" at {line}" if line else "") + (f" ({code})" if code else "")
 

@@ -5,7 +5,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from copy import copy
-from typing import Literal, Self, get_args
+from functools import partial
+from typing import Any, Literal, Self, get_args
 
 from sqlalchemy import URL, Connection, StaticPool, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
@@ -214,9 +215,15 @@ class SqlStore:
                 await self._forget(connection, claim.key, limit)
 
         database, key = self._database, claim.key
-        beside = key if claim.has_peers else None
-        turn = database.turn(key.projection, beside) if claim.in_turn else None
-        return database.guarded("writing to the read model", owned, record=record, turn=turn)
+        is_exclusive = claim.in_turn and claim.has_peers and claim.after_conflict
+        beside = key if claim.has_peers and not is_exclusive else None
+        return database.guarded(
+            "writing to the read model",
+            owned,
+            prepare=partial(self._lock_all_offsets, owned) if is_exclusive else None,
+            record=record,
+            turn=database.turn(key.projection, beside) if claim.in_turn else None,
+        )
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         await guard_of(tx).after_handler(failed=failed)
@@ -282,6 +289,19 @@ class SqlStore:
             _log.warning("control_tables_missing", tables=[t.name for t in self._tables.control])
         self.control = SqlControl(database) if has_control else None
         self._was_open = True
+
+    async def _lock_all_offsets(
+        self, owned: Mapping[str, Any], connection: AsyncConnection
+    ) -> None:
+        """Keep out the workers that take no turns. Raises ClaimLostError."""
+        offsets, projection = self._tables.offsets, owned["projection"]
+        if self.control is not None:  # version 0.3.0 locks in this order too
+            await lock_projection(self._database, connection, projection)
+        rows = select(*(offsets.c[name] for name in owned)).where(
+            offsets.c.projection == projection
+        )
+        if owned not in (await connection.execute(rows.with_for_update())).mappings().all():
+            raise ClaimLostError
 
     async def _require_not_set_back(
         self, connection: AsyncConnection, key: PartitionKey, next_offset: int

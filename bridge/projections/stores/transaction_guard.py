@@ -26,6 +26,7 @@ _ABORTED: Final = (
     "the handler caught the error of a statement, which has aborted the transaction; run such a "
     "statement inside tx.begin_nested()"
 )
+_DEADLOCK: Final = "a statement met a deadlock or a lock time-out, which ended the transaction"
 IN_FAILED_TRANSACTION: Final = "25P02"
 
 
@@ -86,12 +87,14 @@ class TransactionGuard(ABC):
         if 0 < self._max_idle_s <= self._called_s - before_s and await self._has_timed_out():
             raise HandlerMisuseError(
                 f"the handler left its transaction idle for more than {self._max_idle_s:g} s, so "
-                "the database ended it; shorten the handler, or raise the store's max_idle_s"
+                "the database ended it; unless the process was frozen, shorten the handler, or "
+                "raise the store's max_idle_s"
             )
         if not connection.closed and connection.invalidated:
             return  # the connection broke; its next use reports that
         if await self._hides_abort(error, failed=failed):
-            raise HandlerMisuseError(_ABORTED) from error  # a deadlock is still transient
+            is_transient = error is not None and is_busy(error)
+            raise HandlerMisuseError(_DEADLOCK if is_transient else _ABORTED) from error
         if self._ended or connection.closed or not connection.in_transaction() or self._is_idle():
             raise HandlerMisuseError(ENDED)
         # A later rollback of a savepoint left open would undo the events after this one.

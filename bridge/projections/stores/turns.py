@@ -36,7 +36,8 @@ class Turn:
     """One batch's turn.
 
     A worker of version 0.3.0 takes none, and relies on its isolation level. That protects its own
-    updates, so it is enough to repeat each batch during which such a worker has committed.
+    updates, so it is enough to repeat each batch during which such a worker has committed. The
+    repetition locks that worker's offsets, or it might never get through.
 
     Args:
         number: the key of the lock.
@@ -47,8 +48,8 @@ class Turn:
         self._projection = projection
         self.number = number
         self._progress = progress
+        self._latest: Select[Any] | None = None
         self._before: object = None
-        self._is_noted = False
 
     @contextmanager
     def awaited(self) -> Iterator[None]:
@@ -60,20 +61,25 @@ class Turn:
         finally:
             timer.cancel()
 
-    async def note_progress(self, connection: AsyncConnection) -> bool:
-        """Call this once the lock is held. Return whether it has read a table."""
-        if self._progress is not None:
-            self._before, self._is_noted = await connection.scalar(self._progress), True
-        return self._is_noted
+    @property
+    def has_peers(self) -> bool:
+        """Whether `note_progress` reads a table."""
+        return self._progress is not None
+
+    async def note_progress(self, connection: AsyncConnection, *, locking: bool = False) -> None:
+        """Call this once the lock is held.
+
+        Args:
+            locking: `confirm` needs a locking read to see past the transaction's snapshot.
+        """
+        if (progress := self._progress) is not None:
+            self._before = await connection.scalar(progress)
+            locked = progress.with_for_update(read=True, skip_locked=True)
+            self._latest = locked if locking else progress
 
     async def confirm(self, connection: AsyncConnection) -> None:
         """Raise ConflictError if another batch has committed since `note_progress`."""
-        if self._progress is None or not self._is_noted:
-            return
-        latest = self._progress
-        if connection.dialect.name != "postgresql":  # InnoDB's plain reads may show a snapshot
-            latest = latest.with_for_update(read=True, skip_locked=True)
-        if await connection.scalar(latest) != self._before:
+        if self._latest is not None and await connection.scalar(self._latest) != self._before:
             _log.info("turn_ignored", projection=self._projection)
             raise ConflictError(
                 "read model: another worker has committed during this worker's turn",

@@ -186,7 +186,7 @@ class Applier:
     async def skip(self, claim: PartitionOwnership, to: int) -> PartitionOwnership | None:
         """Advance the offset without applying events. Return None if the claim was lost."""
         try:
-            async with self._turns.advance(claim, to, (), has_peers=False):
+            async with self._turns.advance(claim, to, ()):
                 pass
         except (ClaimLostError, BatchInterruptedError):
             return None
@@ -267,9 +267,10 @@ class Applier:
     ) -> _Progress:
         """Commit the handler's changes, the dead letters and the offset in one transaction."""
         to = chunk[-1].offset + 1
+        conflicts = self._failures.retries[claim.key].conflicts
+        shared = replace(claim, has_peers=self._has_peers(), after_conflict=conflicts > 0)
         try:
-            has_peers = self._has_peers()
-            async with self._turns.advance(claim, to, batch.seen, has_peers=has_peers) as tx:
+            async with self._turns.advance(shared, to, batch.seen) as tx:
                 self._started_s = now_s()  # the wait for the turn must not shrink the batches
                 await self._deliverer.deliver([i.event for i in batch.due], tx, self._must_stop)
                 await self._add_dead_letters(tx, claim.key, batch.waiting)

@@ -36,14 +36,14 @@ class TurnWaiter:
 
     @asynccontextmanager
     async def advance(
-        self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent], *, has_peers: bool
+        self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AsyncIterator[object]:
         """Open a batch's transaction.
 
         Raises:
             BatchInterruptedError: partitions were revoked while it waited.
         """
-        claim = replace(claim, in_turn=self._in_turn, has_peers=has_peers)
+        claim = replace(claim, in_turn=self._in_turn)
         async with AsyncExitStack() as stack:
             try:
                 async with asyncio.timeout(None) as waiting:

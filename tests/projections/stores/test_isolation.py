@@ -270,6 +270,33 @@ def test_a_worker_without_turns_makes_no_update_get_lost(url, level):
     asyncio.run(work())
 
 
+def test_a_busy_worker_without_turns_cannot_starve_a_batch(url):
+    store, others = SqlStore(url), []
+
+    async def work():
+        async with _workers(store, SqlStore(url)) as (_, older):
+
+            async def overtake():
+                async with older(in_turn=False) as tx:
+                    await tx.execute(_ADD)
+
+            async def handler(_event, tx):
+                found = await tx.scalar(_TOTAL)
+                others.append(asyncio.create_task(overtake()))
+                await asyncio.wait(others[-1:], timeout=None if len(others) == 1 else 1)
+                await tx.execute(text(f"UPDATE total SET n = {found + 10}"))
+
+            applier = new_applier(Projection("totals", ["orders"], handler, store, attempts=1))
+            applier._has_peers = lambda: True
+            claim = await applier.apply(await _claim(store, 0), [new_record(1, 0)])
+            while not claim.next_offset:
+                claim = await applier.apply(claim, [new_record(1, 0)])
+            await asyncio.gather(*others)
+
+    asyncio.run(work())
+    assert (len(others), run_sql(url, "SELECT n FROM total")) == (2, [(12,)])
+
+
 def test_a_revocation_ends_the_wait(url, monkeypatch):
     monkeypatch.setattr("bridge.projections.worker.turn_waits._LAST_WAIT_S", 0)
     store, adding = SqlStore(url), Adding()

@@ -56,7 +56,9 @@ class MysqlGuard(TransactionGuard):
         self._restore = (*self._restore, f"@bridge_turn = RELEASE_LOCK({name})")
         if not (await run(f"SELECT GET_LOCK({name}, {TURN_WAIT_S})")).scalar():
             raise TurnNotTakenError
-        if await turn.note_progress(self._connection):
+        if turn.has_peers:
+            level = isolation_level or await self._connection.get_isolation_level()
+            await turn.note_progress(self._connection, locking=level != "READ COMMITTED")
             await run("COMMIT")  # or the handler would read from that statement's snapshot
         await self._isolate(isolation_level)
 
