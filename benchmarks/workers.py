@@ -30,7 +30,7 @@ _NETWORK_S = 0.002
 def main() -> None:
     """Publish a backlog, apply parts of it with pairs of settings in turn, and print ratios."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.workers", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=3, help="of each measurement")
     options = parser.parse_args()
     compare, seconds, release = partial(_compare, options.rounds), options.seconds, [*RELEASES][-1]
@@ -68,7 +68,7 @@ def main() -> None:
 
 
 def _compare(rounds: int, label: str, one: Callable[[], float], other: Callable[[], float]) -> None:
-    pairs = [(one(), other()) for _ in range(rounds)]
+    pairs = [(other(), one())[::-1] if n % 2 else (one(), other()) for n in range(rounds)]
     ratios = [a / b for a, b in pairs]
     rates = " / ".join(f"{median(side):,.0f}" for side in zip(*pairs, strict=True))
     spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
