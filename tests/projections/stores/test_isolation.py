@@ -193,7 +193,7 @@ def test_a_frozen_worker_loses_the_turn_and_its_batch(url, level, monkeypatch):
             assert await _read(second) == 0
 
     async def work():
-        frozen = SqlStore(url, max_idle_s=1, isolation_level=level)
+        frozen = SqlStore(url, max_idle_s=2, isolation_level=level)
         async with _workers(frozen, SqlStore(url)) as (first, second):
             with pytest.raises(UnavailableError):
                 await freeze(first, second)
