@@ -136,18 +136,18 @@ class _DjangoDatabase(ReadModelDatabase):
     async def guarded(self, *arguments: Any, **options: Any) -> AsyncIterator[AsyncConnection]:
         """Run the functions of `transaction.on_commit` afterwards, outside any transaction."""
         hooks: list[Callable[[], object]] = []
-        backlog, in_doubt = worker_backlog.get(self._backlog), 0
+        backlog, unconfirmed = worker_backlog.get(self._backlog), 0
         try:
             async with super().guarded(*arguments, **options) as tx:
                 tx.info[_ON_COMMIT] = hooks
                 yield tx
-                in_doubt = len(hooks)
+                unconfirmed = len(hooks)
         except asyncio.CancelledError:
-            backlog.lose(in_doubt)
+            backlog.lose(unconfirmed)
             raise
         except UnavailableError as e:
-            if in_doubt and not isinstance(e, BusyError):  # it may have committed
-                _log.error("on_commit_dropped", number=in_doubt, error=e.what)
+            if unconfirmed and not isinstance(e, BusyError):  # it may have committed
+                _log.error("on_commit_dropped", number=unconfirmed, error=e.what)
             raise
         if hooks:
             await backlog.run(hooks, self.like_a_request, self.max_idle_s or None)

@@ -159,7 +159,7 @@ def test_a_repair_waits_for_all_functions(mails, repair):
 
 
 @pytest.mark.parametrize("interruption", [asyncio.CancelledError(), CommitFailedError("lost")])
-def test_the_functions_of_a_commit_in_doubt_are_reported(mails, monkeypatch, interruption):
+def test_the_functions_of_an_unconfirmed_commit_are_reported(mails, monkeypatch, interruption):
     commit = TransactionGuard.commit
 
     async def interrupted(guard):

@@ -68,7 +68,7 @@ _KEEPS_A_CLIENT = """
 import atexit, sys
 from bridge.cli import entry_point
 
-def run(_arguments):
+def run(_arguments, _host):
     from confluent_kafka import Producer
     from bridge.kafka.client.lifecycle import create_client
     import logging
