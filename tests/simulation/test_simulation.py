@@ -102,7 +102,7 @@ _FIRST_SEEDS = {
     "read-ahead-kept-when-starting-over": 15,
     "reset-keeps-dead-letters": 2,
     "stale-cursor-believed": 81,
-    "stale-heads-believed": 113,
+    "stale-heads-believed": 152,
     "unknown-outcome-is-committed": 15,
     "unknown-outcome-is-resent": 30,
     "witness-of-a-successor-driven-out": 95,
