@@ -64,6 +64,21 @@ def test_an_idle_relay_commits_a_witness_that_covers_its_last_events(sqlite_stag
         wait_until(lambda: (c := store.latest()).rows == 2 and is_witnessed(c), 60, "a witness")
 
 
+def test_a_redaction_after_a_clean_stop_is_not_taken_for_a_restore(sqlite_stage):
+    stage = sqlite_stage
+    stage.configure(journals={"orders": stage.journal | {"outbox_retention_ms": -1}})
+    store = cursor_store(load_config(stage.bridge.config, {}), "orders", 0)
+    stage.add("e", 1)
+    assert stage.drain().code == 0
+    stage.add("e", 2)
+    with Relay(stage.bridge) as relay:
+        wait_until(lambda: store.latest().rows == 2, 60, "the event is published")
+        assert relay.terminate() == 0
+    for table in ("events", "bridge_outbox"):
+        stage.execute(f"UPDATE {table} SET payload = 'erased'")
+    assert stage.drain().code == 0
+
+
 def test_a_redaction_between_two_runs_is_not_taken_for_a_restore(sqlite_stage):
     stage = sqlite_stage
     stage.configure(journals={"orders": stage.journal | {"outbox_retention_ms": -1}})

@@ -67,6 +67,7 @@ __all__ = [
 R = TypeVar("R")
 
 _READER_WAIT_MS = 1_000.0  # the longest single wait for the reader; its outcome ends the wait
+_LAST_WITNESS_MS = 1_000.0  # how long a requested stop waits for the database
 
 
 class Phase(Enum):
@@ -198,6 +199,7 @@ class RelayMachine(Generic[R]):
         self._error_unless_fenced: BridgeError | None = None
         self._exit_error: BridgeError | None = None
         self._failures = 0
+        self._stop_by_ms: float | None = None
         self._deadline_ms: float | None = now_ms + settings.start_limit_ms
         self._retry_at_ms = self._committed_at_ms = now_ms
 
@@ -228,9 +230,15 @@ class RelayMachine(Generic[R]):
 
     # --- effects ---------------------------------------------------------------------------
 
-    def stop(self) -> None:
-        """Stop now. No transaction is open between effects; uncommitted rows are read again."""
-        self._move(PhaseEvent.STOP)
+    def stop(self, now_ms: float) -> None:
+        """Publish no more rows, and stop after a last witness, if that is needed and comes soon.
+
+        No transaction is open between effects; uncommitted rows are read again.
+        """
+        if self._stop_by_ms is None:
+            self._stop_by_ms = now_ms + _LAST_WITNESS_MS
+        if self.phase is not Phase.RUNNING:
+            self._move(PhaseEvent.STOP)
 
     def next_effect(self, now_ms: float) -> Effect[R]:
         """Return the next effect. The driver only starts a reader effect, and completes any other.
@@ -249,12 +257,15 @@ class RelayMachine(Generic[R]):
 
     def prefetch(self, now_ms: float) -> ReaderEffect | None:
         """Return the next effect for an idle reader, if any; may be called during a transaction."""
-        if self.phase is not Phase.RUNNING or self._reading is not None:
+        is_stopping = self._stop_by_ms is not None
+        if self.phase is not Phase.RUNNING or self._reading is not None or is_stopping:
             return None
         effect = self._reader_work(now_ms)
         return None if effect is None else self._begin(effect)
 
     def _choose(self, now_ms: float) -> Effect[R]:
+        if self._stop_by_ms is not None:
+            return self._stopping(now_ms, self._stop_by_ms)
         if now_ms < self._retry_at_ms:
             return WaitUntil(self._retry_at_ms)
         if self.phase is Phase.RUNNING:
@@ -297,6 +308,13 @@ class RelayMachine(Generic[R]):
             self._stop_with(self.accumulator.halt or self._not_caught_up())
             return Stop(self._exit_error)
         return WaitUntil(now_ms + _READER_WAIT_MS if self._reading else self._timers.wake_at_ms)
+
+    def _stopping(self, now_ms: float, limit_ms: float) -> Effect[R]:
+        is_healthy = self.phase is Phase.RUNNING and not self._failures and not self._must_end()
+        if is_healthy and now_ms < limit_ms and (effect := self._last_witness(now_ms)):
+            return WaitUntil(limit_ms) if isinstance(effect, WaitUntil) else effect
+        self._move(PhaseEvent.STOP)
+        return Stop(None)
 
     def _last_witness(self, now_ms: float) -> Effect[R] | None:
         """Return the next step towards a committed witness that covers the run's last events.

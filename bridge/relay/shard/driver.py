@@ -28,6 +28,7 @@ from bridge.core.relay.effects import (
 from bridge.core.relay.machine import Phase, RelayMachine
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
+from bridge.journals.shared.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
 from bridge.relay.outages import OutageClassifier
@@ -147,9 +148,9 @@ class RelayDriver:
     def _loop(self, thread: _ReaderThread) -> None:
         while True:
             self._take_outcomes(wait_ms=0)
-            if self._stopping:
-                self._machine.stop()
             self._turn_ms = self._clock_ms()
+            if self._stopping:
+                self._machine.stop(self._turn_ms)
             effect = self._machine.next_effect(self._turn_ms)
             match effect:
                 case Stop():
@@ -282,7 +283,7 @@ class RelayDriver:
 
     def _report_switch_over(self, timeline: int) -> None:
         before, self._timeline = self._timeline, timeline
-        if before not in (None, timeline):
+        if before not in (None, timeline) and NO_TIMELINE not in (before, timeline):
             self._log.info("database_switched_over", old_timeline=before, timeline=timeline)
             self._observer.switched_over(self._shard)
 

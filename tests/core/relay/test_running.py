@@ -170,16 +170,52 @@ def test_when_caught_up_it_commits_the_queue_and_stops() -> None:
     assert harness.sent == [f"e/{n}" for n in range(1, 6)]
 
 
-def test_a_run_ends_with_a_committed_witness_that_covers_its_last_events() -> None:
-    harness = Harness(until_caught_up=True).start()
-    harness.read(page(row(1), drained=True))
+def _publish_with_digests(harness: Harness) -> None:
     effect = harness.expect(Publish)
     outcome = published(effect, harness.now)
     digests = LastEvents(outcome.cursor.identity.witness, ())
     harness.answer(effect, replace(outcome, cursor=replace(outcome.cursor, last_events=digests)))
+
+
+def test_a_run_ends_with_a_committed_witness_that_covers_its_last_events() -> None:
+    harness = Harness(until_caught_up=True).start()
+    harness.read(page(row(1), drained=True))
+    _publish_with_digests(harness)
     harness.do(RenewWitness, WitnessRenewed(identity("last")))
     last = harness.publish().cursor
     assert (last.position, last.identity.witness) == (at(1), "last")
+    assert harness.stopped().error is None
+
+
+def _stopped_after_publishing() -> Harness:
+    harness = Harness().start()
+    harness.read(page(row(1), row(2), row(3), row(4)))
+    _publish_with_digests(harness)
+    harness.machine.stop(harness.now)
+    harness.read(page(row(5)))  # it began before the stop
+    return harness
+
+
+def test_a_requested_stop_commits_a_last_witness_and_no_further_row() -> None:
+    harness = _stopped_after_publishing()
+    harness.do(RenewWitness, WitnessRenewed(identity("last")))
+    last = harness.publish()
+    assert [step.row for step in last.batch.steps] == [None]
+    assert last.cursor.identity.witness == "last"
+    assert harness.stopped().error is None
+
+
+def test_a_requested_stop_does_not_wait_long_for_the_database() -> None:
+    harness = _stopped_after_publishing()
+    harness.expect(RenewWitness)
+    harness.rest()
+    assert harness.stopped().error is None
+
+
+@pytest.mark.parametrize("verdict", list(Verdict))
+def test_a_requested_stop_does_not_retry_its_witness(verdict: Verdict) -> None:
+    harness = _stopped_after_publishing()
+    harness.do(RenewWitness, failed(verdict))
     assert harness.stopped().error is None
 
 

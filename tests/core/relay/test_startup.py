@@ -268,7 +268,7 @@ def test_a_stop_request_ends_cleanly_in_every_phase(reached: type[Effect[str]]) 
     harness = Harness()
     go_to(harness, reached)
     effect: Effect[str] = harness.expect(reached)
-    harness.machine.stop()
+    harness.machine.stop(harness.now)
     harness.answer(effect, failed(Verdict.STOP))
     assert harness.stopped().error is None
 
@@ -277,6 +277,6 @@ def test_nothing_is_published_after_a_stop_request() -> None:
     harness = Harness().start()
     harness.read(page(row(1), row(2), row(3), row(4)))
     harness.publish()
-    harness.machine.stop()
+    harness.machine.stop(harness.now)
     assert harness.stopped().error is None
     assert harness.sent == ["e/1", "e/2", "e/3"]
