@@ -66,6 +66,15 @@ def test_check_tries_each_privilege(foreign, users) -> None:
         foreign.run(f"GRANT {privilege} ON {on} TO %s", relay)
 
 
+def test_temporary_tables_are_required_only_before_the_first_run(foreign, users) -> None:
+    _, relay = users
+    foreign.installer().install(relay)
+    Reading(foreign).journal.close()
+    foreign.run("REVOKE CREATE TEMPORARY TABLES ON * FROM %s", relay)
+    found = _installer(foreign, relay).inspect().findings
+    assert [one.severity for one in found if "TEMPORARY" in one.what] == ["warning"]
+
+
 @pytest.mark.extended
 def test_a_server_with_innodb_read_only_is_no_primary(private_mysql) -> None:
     server = private_mysql()

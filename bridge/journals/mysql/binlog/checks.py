@@ -1,18 +1,22 @@
 """Check that the server logs every row of a journal, completely and durably."""
 
 from collections.abc import Iterator
+from contextlib import closing
 
-from bridge.errors import SetupError
+from bridge.core.model.limits import EventLimits
+from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.binlog.gtid_range import end_now, log_status
-from bridge.journals.mysql.binlog.rows import copied_columns
+from bridge.journals.mysql.binlog.rows import RowDecoder, copied_columns
+from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.mysql.binlog.values import CHARSETS
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.findings import Finding, error
+from bridge.journals.shared.log_silence import LogSilence
 
-__all__ = ["check_log", "log_privileges"]
+__all__ = ["check_dump", "check_log", "log_privileges"]
 
 _NEEDED = {
     "log_bin": ("ON", "there is no binary log"),
@@ -41,8 +45,7 @@ _HOW = {
 _TEXT_TYPES = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", "enum"}
 _SCALAR_TYPES = {"bit", "date", "datetime", "decimal", "double", "timestamp", "uuid"}
 _DECODED_TYPES = frozenset({*_TEXT_TYPES, *BINARY_TYPES, *INTEGER_TYPES, *_SCALAR_TYPES, "json"})
-_GLOBAL = " ON *.* "
-_ALL_PRIVILEGES = "ALL PRIVILEGES"
+_GRANT = "grant it on *.*, or name the relay's user with `bridge init --relay-role`"
 
 
 def log_privileges(session: MysqlSession) -> tuple[str, str]:
@@ -59,19 +62,15 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
             yield error(f"{name} is {settings[name]}: {why}", hint)
     if settings["log_bin"] != "ON" or settings.get("gtid_mode", "ON") != "ON":
         return
-    grants = " ".join(text for (text,) in session.rows(load("binlog", "grants")) if _GLOBAL in text)
-    lacking = [
-        name
-        for name in log_privileges(session)
-        if name not in grants and _ALL_PRIVILEGES not in grants
-    ]
-    if lacking:
-        yield error(
-            f"the relay's user lacks {', '.join(lacking)}",
-            "run `bridge init` with it as the relay's role, or grant it on *.*",
-        )
+    try:
+        filters = list(_check_filters(session))
+    except BridgeError as e:
+        if e.code != "database-privilege":
+            raise
+        needed = log_privileges(session)[1]
+        yield error(f"{e.what}; reading the binary log needs {needed}", _GRANT, e.code)
         return
-    yield from _check_filters(session)
+    yield from filters
     if session.value(load("catalog", "is_versioned"), {"table": table.table}):
         yield error(
             f"{table.table} is system-versioned: in the binary log, the history row of an UPDATE "
@@ -83,6 +82,20 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
         end_now(session)
     except SetupError as e:
         yield error(e.what, e.hint or "")
+
+
+def check_dump(session: MysqlSession, url: str, table: MysqlTable) -> Iterator[Finding]:
+    """Request the log as a relay does; call it if `check_log` has found no error."""
+    is_mariadb = session.is_mariadb
+    decoder = RowDecoder(table.layout, table.table, EventLimits(), {}, is_mariadb=is_mariadb)
+    name, end = (str(session.value("SELECT DATABASE()")), table.table), end_now(session)
+    try:
+        stream = BinlogStream(url, name, end, decoder, is_mariadb=is_mariadb, silence=LogSilence())
+    except SetupError as e:
+        yield error(e.what, e.hint or "", e.code)
+        return
+    with closing(stream):
+        stream.interrupt()  # else its thread stays on the server until a heartbeat fails
 
 
 def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:

@@ -144,7 +144,10 @@ class BinlogStream:
         if code == _GONE:
             return GoneError(what)
         if logged_in and code in _ACCESS_DENIED:
-            hint = "run `bridge init` as a user that may grant REPLICATION SLAVE"
+            hint = (
+                "grant REPLICATION SLAVE on *.*, or name the relay's user with `bridge init "
+                "--relay-role`"
+            )
             return refused("database-privilege", what, hint)
         # The journal's session has connected before this stream does.
         return mysql.connection_error(error, what, reached=True) or outage(what)

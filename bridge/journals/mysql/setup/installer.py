@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from bridge.journals.mysql.binlog.checks import check_dump
 from bridge.journals.mysql.binlog.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import engine_of
@@ -23,7 +24,7 @@ from bridge.journals.mysql.setup.relay_user import check_privileges, check_tempo
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import record_keys
-from bridge.journals.ports.findings import Inspection, duplicate_key, refuse
+from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
@@ -102,7 +103,9 @@ class MysqlInstaller(Installer):
             found = inspection.findings
             if not inspection.errors:
                 found += tuple(check_privileges(session, ddl))
-                found += tuple(check_temporary_tables(session, self._table, self._start))
+                found += tuple(self._check_temporary_tables(session))
+                if self._table.reader:
+                    found += tuple(check_dump(session, self._url, self._table))
             definer = Definer(session, self._table, Triggers(session, self._table))
             return Inspection((*found, *definer.findings()))
 
@@ -131,13 +134,19 @@ class MysqlInstaller(Installer):
             steps = [*TriggerChange(session, self._table, ddl, change).steps(self._start), _UNLOCK]
         self._execute(session, [*steps, *change.probe_steps(relay_role)])
 
+    def _check_temporary_tables(self, session: MysqlSession) -> Iterator[Finding]:
+        has_run = "witness" in read_state(session, *self._relay)  # its backfill may be over
+        backfills = self._start != "now" and not has_run
+        return check_temporary_tables(session, self._table, backfills=backfills)
+
     def _precheck(self, session: MysqlSession, ddl: Ddl, relay_role: str | None) -> None:
         """Refuse a table or server that cannot work."""
         table = self._table
         refuse(check_primary(session))
         refuse(preconditions(session, table))
+        refuse(check_dump(session, self._url, table) if table.reader else ())
         # Only a warning: the relay may be another user, who is granted its privileges by hand.
-        for risk in () if relay_role else check_temporary_tables(session, table, self._start):
+        for risk in () if relay_role else check_temporary_tables(session, table, backfills=False):
             _log.warning("install_warning", what=risk.what, hint=risk.hint)
         if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
             for key in session.rows(ddl.statements.get("install", "duplicate_key")):

@@ -54,18 +54,18 @@ def check_privileges(session: MysqlSession, ddl: Ddl) -> Iterator[Finding]:
 
 
 def check_temporary_tables(
-    session: MysqlSession, table: MysqlTable, start: str
+    session: MysqlSession, table: MysqlTable, *, backfills: bool
 ) -> Iterator[Finding]:
-    """Try to create a temporary table, as the backfill does."""
+    """Try to create a temporary table, as the backfill does; `backfills` if one is to come."""
     if table.install is None and table.reader is None:
         return
     if session.refusal(load("trials", "create_temporary"), _DENIED) is None:
         session.rows(load("trials", "drop_temporary"))
         return
     yield Finding(
-        "warning" if start == "now" else "error",
+        "error" if backfills else "warning",
         "the relay's user lacks CREATE TEMPORARY TABLES, which a backfill needs",
         "grant it on the database, or name the relay's user with `bridge init --relay-role`",
-        stops_relay=False,  # a relay that has finished the backfill continues
+        stops_relay=False,
         code="database-privilege",
     )

@@ -32,10 +32,6 @@ SHOW BINARY LOGS
 -- Returns the event at a file offset. Fails if no event starts there.
 SHOW BINLOG EVENTS IN %(file)s FROM {offset} LIMIT 1
 
--- name: grants
--- Includes the grants of the session's role.
-SHOW GRANTS
-
 -- name: stored_name
 -- The table's name as the server writes it to the binary log.
 SELECT table_schema, table_name FROM information_schema.tables

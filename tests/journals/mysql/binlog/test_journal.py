@@ -322,9 +322,14 @@ def test_the_privileges_that_init_grants_suffice_and_missing_ones_are_reported(
         assert len(reading.poll()) == 3
         reading.renew_witness()
         assert len(reading.journal.read_entity("old", 1, 2)[0]) == 2
-        logging_mysql.run(f"REVOKE REPLICATION SLAVE ON *.* FROM {user}_role")
-        with pytest.raises(SetupError, match="REPLICATION SLAVE"):
-            reading.restart()
+        assert journal.installer().inspect().errors == ()
+        monitor = "BINLOG MONITOR" if logging_mysql.is_mariadb else "REPLICATION CLIENT"
+        for privilege in ("REPLICATION SLAVE", monitor):
+            logging_mysql.run(f"REVOKE {privilege} ON *.* FROM {user}_role")
+            with pytest.raises(SetupError, match=privilege):
+                reading.restart()
+            with pytest.raises(SetupError, match=privilege):
+                journal.installer().inspect().require_fit()
     finally:
         logging_mysql.run("DROP USER %s", user)
         logging_mysql.run(f"DROP ROLE {user}_role")
