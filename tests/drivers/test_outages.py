@@ -66,6 +66,17 @@ def test_a_postgres_standby(kafka, app, tmp_path):
                 standby.resume()
 
 
+def test_the_generic_backend_reports_from_a_standby_that_has_the_witness(kafka, app, tmp_path):
+    with primary_server() as primary, standby_of(primary) as standby:
+        url = primary.create_database()
+        stage = Stage(tmp_path, url, kafka.bootstrap_servers, app, target=GENERIC)
+        stage.bridge.call(*_CATCH_UP)
+        standby.follow()
+        moved = GENERIC.address(url).replace(f":{primary.port}", f":{standby.server.port}")
+        reading = stage.bridge.but_for("journals.orders.url", moved, "reading")
+        assert reading.end_of_call("status", "--json").json["journals"][0]["identity_ok"]
+
+
 def test_a_run_that_is_to_end_does_so_if_the_server_turns_read_only(
     mysql, mysql_url, kafka, app, tmp_path, monkeypatch
 ):

@@ -74,7 +74,9 @@ class GenericDatabase:
             )
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        return self._witness.establish(self._live(), cursor.identity if cursor else None)
+        identity = self._witness.establish(self._live(), cursor.identity if cursor else None)
+        self.make_durable()  # a standby refuses this, before its lag looks like ids that were reset
+        return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         return self._witness.renew(self._live(), committed)

@@ -32,8 +32,11 @@ class GenericState:
         self._about = ("", tables.events.name)
         self._token = token
 
-    def identity(self, session: GenericSession, _: JournalIdentity | None) -> JournalIdentity:
-        session.require_primary()
+    def identity(
+        self, session: GenericSession, expected: JournalIdentity | None
+    ) -> JournalIdentity:
+        if expected is not None and expected.witness not in self.read(session).values():
+            session.require_primary()  # a standby that lags is not a restored database
         return JournalIdentity(self.system(session), 0, None)
 
     def update(self, session: GenericSession, change: StateChange) -> None:
