@@ -8,7 +8,7 @@ from typing import Final
 from bridge.errors import ConfigError
 from bridge.redact import redact
 
-__all__ = ["KeyPath", "Problem", "config_error", "dotted", "suggestion"]
+__all__ = ["KeyPath", "Problem", "UrlFileError", "config_error", "dotted", "suggestion"]
 
 KeyPath = tuple[str, ...]
 
@@ -37,6 +37,10 @@ class Problem:
         return f"{where}: {self.what}" if where else self.what
 
 
+class UrlFileError(ConfigError):
+    """A journal's `url_file` is unusable, which is normal while a sidecar rewrites it."""
+
+
 def dotted(path: Sequence[str]) -> str:
     """Write a key path as users know it: ``journals.orders.url``."""
     return ".".join(map(redact, path))
@@ -44,10 +48,11 @@ def dotted(path: Sequence[str]) -> str:
 
 def config_error(problems: Sequence[Problem]) -> ConfigError:
     """Combine all `problems` into one error."""
+    kind = UrlFileError if any(one.path[-1:] == ("url_file",) for one in problems) else ConfigError
     if len(problems) == 1:
-        return ConfigError(f"configuration: {problems[0]}", hint=_HINT)
+        return kind(f"configuration: {problems[0]}", hint=_HINT)
     lines = "".join(f"\n  - {problem}" for problem in problems)
-    return ConfigError(f"the configuration has {len(problems)} problems:{lines}", hint=_HINT)
+    return kind(f"the configuration has {len(problems)} problems:{lines}", hint=_HINT)
 
 
 def suggestion(word: str, candidates: Iterable[str]) -> str:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from bridge.config import Config
+from bridge.config.problems import UrlFileError
 from bridge.core.model.backoff import Backoff
 from bridge.drivers.failures import mark_reached
 from bridge.envelope.pause_codec import Pause
@@ -287,11 +288,8 @@ class RelaySupervisor:
         return None if self._gate is None else self._gate.pauses.pause
 
     def _reload_kafka(self) -> None:
-        try:
+        with suppress(UrlFileError):
             self._use_kafka_of(self._reload())
-        except ConfigError as error:
-            if ".url_file" not in error.what:  # a sidecar may be rewriting that file
-                raise
 
     def _use_kafka_of(self, configured: Config) -> None:
         kafka = configured.kafka

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.config import Config
+from bridge.config import Config, load_config
 from bridge.errors import BridgeError, ConfigError, OperatorError, UnavailableError
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -84,9 +84,15 @@ def test_a_retry_takes_new_kafka_settings_and_nothing_else():
     assert (config.app, config.kafka.bootstrap_servers) == ("shop", "other:9092")
 
 
-def test_a_url_file_that_is_being_rewritten_delays_no_retry():
+def test_a_url_file_that_is_being_rewritten_delays_no_retry(tmp_path):
     def reload():
-        raise ConfigError("configuration: journals.orders.url_file: cannot read the file")
+        variables = {
+            "BRIDGE_APP": "shop",
+            "BRIDGE_KAFKA__BOOTSTRAP_SERVERS": "kafka:9092",
+            "BRIDGE_JOURNALS__ORDERS__LAYOUT": "bridge",
+            "BRIDGE_JOURNALS__ORDERS__URL_FILE": str(tmp_path / "gone"),
+        }
+        return load_config(None, variables)
 
     scene = _Scene(UnavailableError("down"), reload=reload)
     scene.run()
