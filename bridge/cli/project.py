@@ -41,6 +41,7 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
     stop.listen()
     from bridge.logs import bind_process
     from bridge.projections.loader import load_projection
+    from bridge.relay.process.garbage import collecting_garbage
     from bridge.relay.process.memory_tuning import tune_gc
 
     with logged_end():
@@ -49,7 +50,8 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
         projection = load_projection(target)
         bind_process(projection=projection.name)
         tune_gc()
-        asyncio.run(_run(projection, config, stop, until_caught_up=until_caught_up))
+        with collecting_garbage():
+            asyncio.run(_run(projection, config, stop, until_caught_up=until_caught_up))
 
 
 async def _run(
