@@ -66,6 +66,25 @@ def test_mysql(profile, private_mysql, tmp_path, kafka, app) -> None:
     _adopt(OutboxStage(tmp_path, url, kafka.bootstrap_servers, app), profile.ordering)
 
 
+@pytest.mark.extended
+def test_shards_confirm_their_reads_by_commits_through_a_pooler(
+    database_url, pooled_url, tmp_path, kafka, app
+) -> None:
+    refuse_wal_functions(database_url)
+    more = {"relay": {"shards": 2}}
+    stage = Stage(tmp_path, database_url, kafka.bootstrap_servers, app, partitions=2, more=more)
+    pooled = stage.bridge.but_for("journals.orders.url", pooled_url, "pooled")
+    for number in (1, 2):
+        stage.append([event for name in "abcdef" for event in rows(name, 1, start=number)])
+        pooled.call("relay", "--until-caught-up")
+    stage.judge()
+    assert pooled.verify()["records"] == 12
+    with psycopg.connect(database_url) as conn:
+        assert conn.execute("DELETE FROM bridge_state WHERE key LIKE 'marker-1-%'").rowcount == 2
+    stopped = pooled.end_of_call("relay", "--until-caught-up")
+    assert (stopped.code, "commit marker" in stopped.err) == (_OPERATOR, True), stopped
+
+
 @pytest.mark.slow
 def test_a_relay_follows_the_wal_functions_and_a_lost_commit_is_reanchored(
     database_url, tmp_path, kafka, app
@@ -83,6 +102,7 @@ def test_a_relay_follows_the_wal_functions_and_a_lost_commit_is_reanchored(
                 stage.end_relay_sessions()
         assert relay.terminate() == 0
     assert "reads_confirmed_by_commits" in relay.printed()
+    assert "database_switched_over" not in relay.printed()
     with psycopg.connect(database_url) as conn:
         conn.execute("DELETE FROM bridge_state WHERE key LIKE 'marker-%'")
     stage.append(rows("p", 1, start=5))

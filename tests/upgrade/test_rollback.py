@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 
+import psycopg
 import pytest
 import sqlalchemy
 
@@ -23,12 +24,21 @@ def mariadb_url(mysql_database):
     return mysql_database("mariadb", **READABLE_LOG)
 
 
+@pytest.fixture
+def neon_url(database_url):
+    """A server on which both releases run, and only this one writes commit markers."""
+    with psycopg.connect(database_url, autocommit=True) as conn:
+        conn.execute(f"ALTER DATABASE {conn.info.dbname} SET neon.timeline_id = 'abc'")
+    return database_url
+
+
 @pytest.mark.parametrize("released", list(RELEASES)[-1:], indirect=True)
 @pytest.mark.parametrize(
     ("database", "journal"),
     [
         pytest.param("database_url", {}, marks=pytest.mark.extended),
         pytest.param("database_url", {"ordering": "wal"}, marks=pytest.mark.slow),
+        pytest.param("neon_url", {}, marks=pytest.mark.extended),
         pytest.param("mariadb_url", {}, marks=pytest.mark.slow),
         pytest.param("mariadb_url", {"ordering": "binlog"}, marks=pytest.mark.slow),
     ],
@@ -74,6 +84,11 @@ def test_the_previous_release_takes_over_and_hands_back(
 
     add("parked", 2)
     add("a", 3)
+    if database == "neon_url":
+        with pytest.raises(subprocess.CalledProcessError):
+            old("relay", "--until-caught-up")
+        assert published() == ["a/1", "a/2"]
+        old("cursors", "reanchor", "--same-history", "--yes")
     old("relay", "--until-caught-up")
     assert published() == ["a/1", "a/2", "a/3"]
     old("init")
