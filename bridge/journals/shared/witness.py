@@ -27,6 +27,8 @@ __all__ = [
     "FLUSHED_KEY",
     "NO_TIMELINE",
     "REANCHOR",
+    "FlushedError",
+    "FlushedProblem",
     "Witness",
     "mismatch",
     "new_token",
@@ -47,13 +49,23 @@ FLUSHED_KEY = "witness_flushed"
 """Key of the marker; an empty value clears it. The prefix lets every `StateTable` read it."""
 
 FLUSHED = "it was emptied by `manage.py flush`"
-"""The reason that ends the description of a mismatch while the marker is set."""
+"""The reason of a mismatch while the marker is set."""
 
 AFTER_FLUSH = (
     "to keep the events, load a dump with `manage.py loaddata`, then run `bridge cursors "
     "reanchor`. To start empty, delete the journal's topics, including the internal ones, or "
     "choose another `app`. Start no projection before that"
 )
+
+
+class FlushedError(OperatorError):
+    """Django's `flush` has emptied the journal, so a re-anchoring alone is no remedy."""
+
+
+class FlushedProblem(str):
+    """The description of a `FlushedError`, which `Witness.problem` returns in its place."""
+
+    __slots__ = ()
 
 
 def new_token() -> str:
@@ -84,7 +96,8 @@ class Witness(Generic[Conn]):
             expected = self._after_switch_over(conn, expected, found.timeline)
         stored = self.table.read(conn)
         if stored.get(FLUSHED_KEY) and expected.witness not in _witnesses(stored):
-            raise mismatch(self.table.relay, FLUSHED, AFTER_FLUSH)
+            error = mismatch(self.table.relay, FLUSHED)
+            raise FlushedError(error.what, AFTER_FLUSH, code=error.code)
         require_same(self.table.relay, expected, found, _witnesses(stored))
         return self._with_log(conn, expected)
 
@@ -92,6 +105,8 @@ class Witness(Generic[Conn]):
         """Return why the database does not match the cursor's identity; None if it does."""
         try:
             self.establish(conn, expected)
+        except FlushedError as e:
+            return FlushedProblem(e.what)
         except OperatorError as e:
             return e.what
         return None

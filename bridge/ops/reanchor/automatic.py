@@ -11,7 +11,7 @@ from bridge.envelope.lost_events import LostEvent, LostEvents
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import BridgeError, FencedError, OperatorError
 from bridge.journals.registry import open_health
-from bridge.journals.shared.witness import AFTER_FLUSH
+from bridge.journals.shared.witness import FlushedError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, read_parked
 from bridge.logs import get_logger
@@ -57,7 +57,8 @@ class AutomaticReanchoring:
                 self._reanchor(config, cursors, error)
         except OperatorError as e:
             what = f"{error.what}; the relay cannot re-anchor by itself: {e.what}"
-            hint = e.hint if e.hint == AFTER_FLUSH else f"run `bridge cursors reanchor`; {e.hint}"
+            is_flushed = isinstance(e, FlushedError)
+            hint = e.hint if is_flushed else f"run `bridge cursors reanchor`; {e.hint}"
             self._refused = situation, OperatorError(what, hint, code=error.code)
             raise self._refused[1].detached() from e
 

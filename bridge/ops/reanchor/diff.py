@@ -14,7 +14,13 @@ from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_health
 from bridge.journals.shared.verify_digests import payload_digest
-from bridge.journals.shared.witness import AFTER_FLUSH, FLUSHED, new_token
+from bridge.journals.shared.witness import (
+    AFTER_FLUSH,
+    FLUSHED,
+    FlushedError,
+    FlushedProblem,
+    new_token,
+)
 from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -240,8 +246,8 @@ class TopicDiff:
         unknown = replace(start.identity, witness=new_token())
         with closing(open_health(self._config, self._journal)) as health:
             problem = health.identity_problem(unknown)
-        if problem is not None and problem.endswith(FLUSHED):
-            raise OperatorError(
+        if isinstance(problem, FlushedProblem):
+            raise FlushedError(
                 f"journal {self._journal}: {FLUSHED}, and lacks the events of all {lost} records "
                 "in its topics; projections would apply these deleted events again",
                 AFTER_FLUSH,
