@@ -2,14 +2,17 @@
 
 They do not create the tables: `schema` does. `bridge_state` has no model on purpose. A dump must
 not carry its witnesses, or a relay would take the loaded database for the one of its cursor.
+`bridge_projection_flushed` has none because it must outlast `flush`.
 """
 
+from collections.abc import Iterator
 from typing import Any, Self
 
-from django.db import models
+from django.db import connections, models
 from django.db.models.expressions import RawSQL
 
 from bridge.django.fields import BytesField, JsonField, NameField, TagsField
+from bridge.django.table_names import FROM_START, count_rows
 
 __all__ = [
     "Journal",
@@ -19,6 +22,7 @@ __all__ = [
     "ProjectionLateEvent",
     "ProjectionOffset",
     "ProjectionSkippedEvent",
+    "ProjectionTable",
     "ProjectionTags",
 ]
 
@@ -137,6 +141,35 @@ class ProjectionSkippedEvent(_RecordRow):
 
     class Meta(_RecordRow.Meta):
         db_table = "bridge_projection_skipped"
+
+
+class _TableQuerySet(models.QuerySet["ProjectionTable"]):
+    def iterator(self, *arguments: Any, **options: Any) -> Iterator["ProjectionTable"]:
+        """Serve `dumpdata` with the tables' sizes. A size that a load has not reached is kept."""
+        for row in list(super().iterator(*arguments, **options)):
+            if row.expected_rows is None and row.table_name != FROM_START:
+                row.expected_rows = count_rows(connections[self.db], row.table_name)
+            yield row
+
+
+class ProjectionTable(models.Model):
+    """A table that a projection's handler has written to.
+
+    `expected_rows` is its size at the time of a dump. A load stores it with the offsets, and it is
+    cleared once it has been compared with the table.
+    """
+
+    pk = models.CompositePrimaryKey("projection", "table_name")
+    projection = NameField()
+    table_name = NameField()
+    expected_rows = models.BigIntegerField(null=True)
+
+    objects = _TableQuerySet.as_manager()
+
+    class Meta:
+        db_table = "bridge_projection_tables"
+        base_manager_name = "objects"
+        default_permissions = ()
 
 
 class ProjectionTags(models.Model):

@@ -23,7 +23,8 @@ def create_tables_without_migrations(app_config: Any, using: str, **_: object) -
     if is_routed_to(using, JOURNAL):
         schema.migrate_journal(connections[using])
     if is_routed_to(using, PROJECTION):
-        schema.migrate_projection_tables(connections[using])
+        for migration in ("0001", "0002"):
+            schema.migrate_projection_tables(connections[using], migration)
 
 
 def _runs_syncdb() -> bool:

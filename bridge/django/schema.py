@@ -29,12 +29,12 @@ def migrate_journal(connection: Any) -> None:
             create_journal(server_url(connection))
 
 
-def migrate_projection_tables(connection: Any) -> None:
-    """Create the tables `bridge_projection_*` as migration 0001 defines them."""
-    vendor = dialect_url(connection).get_backend_name()
+def migrate_projection_tables(connection: Any, migration: str) -> None:
+    """Create the tables `bridge_projection_*` that the migration with this number defines."""
+    file = f"{migration}_{dialect_url(connection).get_backend_name()}"
     existing = connection.introspection.table_names()
     with connection.schema_editor() as editor:
-        for table, statements in named_statements("bridge.django", f"0001_{vendor}").items():
+        for table, statements in named_statements("bridge.django", file).items():
             if table not in existing:
                 for statement in statements.split(";"):
                     editor.execute(statement, None)

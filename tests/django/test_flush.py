@@ -1,10 +1,16 @@
 """After `flush`, no re-anchor revives the deleted events, and the hints work when followed."""
 
+import asyncio
+
 import pytest
 from django.core.management import call_command
 
+from bridge.config import load_config
+from bridge.django import DjangoStore
 from bridge.errors import OperatorError
+from bridge.projections import Projection
 from tests.django.test_dumps import _append, _dump, _flush, _load, bridge  # noqa: F401
+from tests.django.test_store import applied, apply
 from tests.projections.stores.databases import run_sql
 
 # ruff: noqa: F811 - the imported fixture
@@ -25,6 +31,7 @@ def _refused(bridge, reason, *command):
     assert ended.code == OperatorError("").exit_code, ended
     for part in (reason, "manage.py flush", "loaddata", "delete the journal's topics"):
         assert part in ended.err
+    return ended.err
 
 
 def _is_marked(url):
@@ -59,6 +66,37 @@ def test_reanchor_refuses_a_flushed_journal_until_a_dump_is_loaded(bridge, migra
     assert (report["lost"], report["late"]) == (4, 2)
 
 
+def _catch_up(bridge):
+    async def run():
+        projection = Projection("totals", ["orders"], apply, DjangoStore())
+        async with projection.running(load_config(bridge.config, {})) as running:
+            await running.until_caught_up()
+
+    asyncio.run(run())
+    return applied()
+
+
+@pytest.mark.extended
+@_on("sqlite")
+def test_after_flush_a_worker_stops_until_a_load_or_new_topics(bridge, kafka, app, tmp_path):
+    _append("anna", "anna")
+    bridge.run(*_RELAY)
+    assert _catch_up(bridge) == [1, 2]
+    dump = _dump(tmp_path / "dump.json")
+    _flush()
+    with pytest.raises(OperatorError, match=r"manage\.py flush"):
+        _catch_up(bridge)
+    assert applied() == []
+    _load(dump)
+    assert _catch_up(bridge) == [1, 2]
+
+    _flush()
+    kafka.delete_topics(prefix=app)
+    _append("anna")
+    bridge.run(*_RELAY)
+    assert _catch_up(bridge) == [1]
+
+
 @pytest.mark.extended
 @_on("sqlite")
 def test_a_relay_does_not_reanchor_a_flushed_journal_and_a_reset_works(
@@ -69,7 +107,8 @@ def test_a_relay_does_not_reanchor_a_flushed_journal_and_a_reset_works(
     _flush()
     _append("anna")
     automatic = bridge.but_for("relay.on_database_change", "reanchor", "automatic")
-    _refused(automatic, "lacks the events of all 4 records", "relay")
+    error = _refused(automatic, "lacks the events of all 4 records", "relay")
+    assert "run `bridge cursors reanchor`;" not in error
 
     kafka.delete_topics(prefix=f"{app}--orders--cursors")
     _refused(bridge, "reanchor-refused", *_REANCHOR)

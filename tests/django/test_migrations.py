@@ -21,6 +21,7 @@ from tests.projections.handlers.test_handlers import project
 from tests.projections.stores.databases import run_sql, sync_engine, url_of
 
 PROJECTION_TABLES = set(ProjectionTables(None).metadata.tables)
+CHECK_TABLES = {"bridge_projection_tables", "bridge_projection_flushed"}
 JOURNAL_TABLES = {"bridge_events", "bridge_state"}
 
 
@@ -57,7 +58,7 @@ def test_the_tables_equal_those_of_init_and_a_store_and_existing_ones_are_kept(u
     use(default=database_settings(url))
     _migrate()
     migrated = _schema(url)
-    assert migrated.keys() == PROJECTION_TABLES | JOURNAL_TABLES
+    assert migrated.keys() == PROJECTION_TABLES | CHECK_TABLES | JOURNAL_TABLES
     bridge = Bridge(tmp_path / "bridge.yaml", tmp_path / "log")
     journal = {"url": url, "layout": "bridge"}
     write_config(
@@ -91,7 +92,10 @@ def test_an_installation_migrates_in_place(url, use, origin):
     _append_and_read()
     tables, events = _schema(url), run_sql(url, "SELECT * FROM bridge_events")
     _migrate()
-    assert (_schema(url), run_sql(url, "SELECT * FROM bridge_events")) == (tables, events)
+    migrated = _schema(url)
+    assert migrated.keys() - tables.keys() == CHECK_TABLES
+    assert {table: migrated[table] for table in tables} == tables
+    assert run_sql(url, "SELECT * FROM bridge_events") == events
     assert ProjectionOffset.objects.get().next_offset == 10
     call_command("makemigrations", "bridge", check=True, dry_run=True, verbosity=0)
 
@@ -102,6 +106,11 @@ def test_the_models_have_the_columns_of_the_tables():
         for model in apps.get_app_config("bridge").get_models()
     }
     tables = [bridge_events, *ProjectionTables(None).metadata.tables.values()]
+    assert found.pop("bridge_projection_tables") == {
+        "projection": False,
+        "table_name": False,
+        "expected_rows": True,
+    }
     assert found == {table.name: {c.name: c.nullable for c in table.c} for table in tables}
 
 
@@ -112,7 +121,7 @@ def test_without_migrations_the_tables_are_the_same(url, use):
         call_command("migrate", run_syncdb=True, verbosity=0)
     assert _append_and_read() == ["Placed"]
     tables = _schema(url)
-    for table in {"bridge_events", *PROJECTION_TABLES}:
+    for table in {"bridge_events", *PROJECTION_TABLES, *CHECK_TABLES}:
         run_sql(url, f"DROP TABLE {table}")
     _migrate()
     assert _schema(url) == tables
@@ -131,7 +140,7 @@ def test_a_test_database_in_memory_gets_the_tables(use):
     use(default=database_settings("sqlite:///:memory:"))
     connection.creation.create_test_db(verbosity=0, serialize=False)
     try:
-        assert _tables() == PROJECTION_TABLES | JOURNAL_TABLES
+        assert _tables() == PROJECTION_TABLES | CHECK_TABLES | JOURNAL_TABLES
         assert _append_and_read() == ["Placed"]
     finally:
         connection.connection.close()
@@ -158,7 +167,7 @@ def test_a_router_chooses_the_databases(use, tmp_path, capsys):
     assert dumped["default"] == {"bridge.journal"}
     assert dumped["read"] >= {"bridge.projectionoffset", "bridge.projectionhead"}
     assert not ProjectionOffset.objects.using("read").exists()
-    assert (_tables(), _tables("read")) == (JOURNAL_TABLES, PROJECTION_TABLES)
+    assert (_tables(), _tables("read")) == (JOURNAL_TABLES, PROJECTION_TABLES | CHECK_TABLES)
 
 
 @pytest.mark.servers

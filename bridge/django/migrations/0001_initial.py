@@ -18,7 +18,7 @@ def _journal(_apps: object, editor: Any) -> None:
 def _projections(_apps: object, editor: Any) -> None:
     from bridge.django.schema import migrate_projection_tables
 
-    migrate_projection_tables(editor.connection)
+    migrate_projection_tables(editor.connection, "0001")
 
 
 class Migration(migrations.Migration):

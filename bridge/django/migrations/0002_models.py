@@ -1,4 +1,9 @@
-"""Add the models of the tables that migration 0001 has created. No table is changed."""
+"""Add the models, and two tables that reveal a partial load and a `flush`. Reversing keeps them.
+
+No table of migration 0001 is changed.
+"""
+
+from typing import Any
 
 from django.db import migrations, models
 
@@ -132,6 +137,20 @@ _MODELS = [
         options={"db_table": "bridge_projection_skipped", "default_permissions": ()},
     ),
     migrations.CreateModel(
+        name="ProjectionTable",
+        fields=[
+            ("pk", models.CompositePrimaryKey("projection", "table_name", serialize=False)),
+            ("projection", NameField()),
+            ("table_name", NameField()),
+            ("expected_rows", models.BigIntegerField(null=True)),
+        ],
+        options={
+            "db_table": "bridge_projection_tables",
+            "default_permissions": (),
+            "base_manager_name": "objects",
+        },
+    ),
+    migrations.CreateModel(
         name="ProjectionTags",
         fields=[
             ("projection", NameField(primary_key=True, serialize=False)),
@@ -142,6 +161,18 @@ _MODELS = [
 ]
 
 
+def _tables(_apps: object, editor: Any) -> None:
+    from bridge.django.schema import migrate_projection_tables  # noqa: PLC0415 - slow
+
+    migrate_projection_tables(editor.connection, "0002")
+
+
 class Migration(migrations.Migration):
     dependencies = (("bridge", "0001_initial"),)
-    operations = (migrations.SeparateDatabaseAndState(state_operations=_MODELS),)
+    atomic = False  # MySQL cannot roll DDL back; the step can be repeated
+    operations = (
+        migrations.RunPython(
+            _tables, migrations.RunPython.noop, hints={"model_name": "projection"}
+        ),
+        migrations.SeparateDatabaseAndState(state_operations=_MODELS),
+    )

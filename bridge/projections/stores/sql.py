@@ -29,6 +29,7 @@ from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabas
 from bridge.projections.stores.dialects.base import HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
+from bridge.projections.stores.flush_marks import require_not_flushed
 from bridge.projections.stores.schema import ensure_tables
 from bridge.projections.stores.sql_control import SqlControl, lock_projection
 from bridge.projections.stores.sql_locks import sql_locks
@@ -157,6 +158,9 @@ class SqlStore:
             if (await connection.execute(raise_epoch)).rowcount == 0:
                 if self.control is not None:  # a reset cannot lock a row that does not exist yet
                     await lock_projection(database, connection, key.projection)
+                await require_not_flushed(
+                    connection, self._tables, key.projection, {key.topic: topic_id}
+                )
                 first = {**key._asdict(), "epoch": 0, "next_offset": initial, "topic_id": topic_id}
                 await connection.execute(database.dialect.upsert(offsets, ["projection"]), first)
                 await connection.execute(raise_epoch)

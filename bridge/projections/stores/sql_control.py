@@ -34,6 +34,7 @@ from bridge.projections.stores.control import (
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase
 from bridge.projections.stores.dialects.base import HEAD, WAITING
 from bridge.projections.stores.errors import translate_errors
+from bridge.projections.stores.flush_marks import require_not_flushed
 from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
 from bridge.projections.stores.tables import matching
 
@@ -125,6 +126,8 @@ class SqlControl:
         async with self._database.locking("storing the offsets", _LOCK_WAIT_S) as connection:
             await lock_projection(self._database, connection, projection)
             if not await self._topics_with_offsets(connection, projection):
+                ids = {topic: start.topic_id for (topic, _), start in starts.items()}
+                await require_not_flushed(connection, self._tables, projection, ids)
                 await self._restart_offsets(connection, projection, (), starts)
 
     async def end_rebuild(self, projection: str, mark: str) -> None:

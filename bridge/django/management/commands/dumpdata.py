@@ -1,18 +1,17 @@
 """``manage.py dumpdata``: the project's command, with read models and offsets of one moment."""
 
 from collections.abc import Sequence
-from contextlib import nullcontext
-from pathlib import Path
 from typing import Any, Final
 
 from django.apps import apps
-from django.core.management import BaseCommand, CommandError, find_commands, load_command_class
-from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections
+from django.core.management import BaseCommand, CommandError
+from django.db import DEFAULT_DB_ALIAS, Error, connections
 from django.db.migrations.loader import MigrationLoader
-from django.db.transaction import atomic
 
 from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
+from bridge.django.management.extending import extended_command
+from bridge.django.partial_dumps import dump_warnings
 from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
 from bridge.django.snapshot import consistent_reads
 
@@ -21,20 +20,9 @@ __all__ = ["Command"]
 _PROGRESS: Final = (models.ProjectionOffset, models.ProjectionDeadLetter)
 """A batch changes the offsets. A retry of a dead letter changes only the dead letters."""
 
-_STATE: Final = (*_PROGRESS, models.ProjectionHead, models.ProjectionLateEvent)
-
 
 def Command() -> BaseCommand:  # noqa: N802 - Django calls this name
-    """Return the command that Django would use without bridge, extended by `_ConsistentDump`."""
-    providers = (
-        app.name
-        for app in apps.get_app_configs()
-        if app.name != BridgeAppConfig.name
-        and "dumpdata" in find_commands(str(Path(app.path, "management")))
-    )
-    base = type(load_command_class(next(providers, "django.core"), "dumpdata"))
-    command: BaseCommand = type("Command", (_ConsistentDump, base), {"__module__": __name__})()
-    return command
+    return extended_command("dumpdata", _ConsistentDump)
 
 
 class _ConsistentDump(BaseCommand):
@@ -59,24 +47,21 @@ class _ConsistentDump(BaseCommand):
                 raise
             raise CommandError(f"Unable to serialize database: {e}") from e
 
-        missing = ", ".join(model._meta.label for model in _STATE if model not in dumped)
-        may_have_read_model = any(one._meta.app_label != BridgeAppConfig.label for one in dumped)
-        if has_projections and missing and may_have_read_model and _has_offsets(alias):
-            self.stderr.write(
-                f"Warning: this dump leaves out {missing}. If it holds a read model, the "
-                "projection may apply events again or lose them after a load. Dump the app "
-                "`bridge` with it.",
-                self.style.WARNING,
-            )
+        for warning in dump_warnings(alias, dumped) if has_projections else ():
+            self.stderr.write(f"Warning: {warning}", self.style.WARNING)
         return output
 
 
 def _never_created(alias: str) -> list[str]:
-    """Return the labels of the models without a table, if the project has turned migrations off."""
+    """Return the labels of the models without a table that the dump can do without.
+
+    These are all of them if the project has turned migrations off. And a database of version 0.3.0
+    is often dumped before `migrate`.
+    """
+    own = list(apps.get_app_config(BridgeAppConfig.label).get_models())
     if MigrationLoader.migrations_module(BridgeAppConfig.label)[0] is not None:
-        return []
+        own = [models.ProjectionTable]
     tables = connections[alias].introspection.table_names()
-    own = apps.get_app_config(BridgeAppConfig.label).get_models()
     return [model._meta.label for model in own if model._meta.db_table not in tables]
 
 
@@ -86,12 +71,3 @@ def _is_named(model: Any, labels: Sequence[str]) -> bool:
         app == model._meta.app_label and name.lower() in ("", model._meta.model_name)
         for app, _, name in (label.partition(".") for label in labels)
     )
-
-
-def _has_offsets(alias: str) -> bool:
-    """Return False also if the table is missing or unreadable: the dump did not need it."""
-    try:
-        with nullcontext() if connections[alias].get_autocommit() else atomic(alias):
-            return models.ProjectionOffset.objects.using(alias).exists()
-    except DatabaseError:
-        return False
