@@ -5,6 +5,7 @@ the cursor, and is never ahead of it.
 """
 
 import time
+from collections import deque
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -19,13 +20,14 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
+from bridge.journals.ports.journal import RECENT_EVENTS
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
-from bridge.journals.postgres.wal.decoding import Decoder
+from bridge.journals.postgres.wal.decoding import Decoder, WalRow
 from bridge.journals.postgres.wal.member_watch import MemberWatch
 from bridge.journals.postgres.wal.publication_watch import TableWatch
 from bridge.journals.postgres.wal.reader import WalReader
@@ -222,9 +224,15 @@ class WalJournal(PostgresReader):
         if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys
             session.reader.begin(position, position.lsn)
             return []
-        passed = session.reader.begin(position, max(now.confirmed or 0, position.lsn - KEPT_BYTES))
-        keys = session.rows.keys(passed, published=True)
-        return [RowKey(key.persistence_id, key.sequence_nr) for key in keys]
+        recent = deque[RowKey](maxlen=RECENT_EVENTS)
+
+        def keep_keys(passed: list[WalRow]) -> None:
+            keys = session.rows.keys(passed, published=True)
+            recent.extend(RowKey(key.persistence_id, key.sequence_nr) for key in keys)
+
+        earlier = max(now.confirmed or 0, position.lsn - KEPT_BYTES)
+        session.reader.begin(position, earlier, keep_keys)
+        return list(recent)
 
     def _read_log(self, session: "_Session", position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:

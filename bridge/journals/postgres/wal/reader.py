@@ -6,7 +6,6 @@ at most one page of it.
 
 import time
 from bisect import bisect_right
-from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import accumulate
 from threading import Event
@@ -14,7 +13,7 @@ from typing import NamedTuple
 
 from bridge.core.model.positions import WalPosition
 from bridge.errors import UnavailableError
-from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.wal.decoding import Decoder, WalRow
 from bridge.journals.postgres.wal.pgoutput import (
     MESSAGES,
@@ -41,6 +40,9 @@ SILENCE_S = 0.02
 
 BACKLOG_ROWS = 200
 """A page with so many rows is part of a backlog, which is read in bursts."""
+
+PASSED_ROWS = 1_000
+"""Rows held while seeking. The process would keep the memory of larger blocks after freeing it."""
 
 BURST_S = 0.001
 """Pause between two bursts. Waking up for each row would cost more than decoding it."""
@@ -83,12 +85,21 @@ class WalReader:
         self._buffer: list[WalRow] = []
         self._stopped = Event()
 
-    def begin(self, position: WalPosition, earlier: int) -> list[WalRow]:
-        """Seek to a position; return the keys committed between `earlier` and it, oldest first."""
+    def begin(
+        self,
+        position: WalPosition,
+        earlier: int,
+        take_passed: Callable[[list[WalRow]], None] = lambda _: None,
+    ) -> None:
+        """Seek to a position.
+
+        Args:
+            take_passed: gets the keys committed between `earlier` and it, in blocks, oldest first.
+        """
         self.close()
         self._stopped.clear()
         self._stream = self._open(min(earlier, position.lsn))
-        self._end, passed = (position.lsn, position.rows), deque[WalRow](maxlen=RECENT_EVENTS)
+        self._end, passed = (position.lsn, position.rows), list[WalRow]()
         target = position.lsn + (position.rows > 0)
         reached = False
         while not reached:
@@ -100,12 +111,15 @@ class WalReader:
                         self._number += 1
                         if row := self._decoder.decode(sort_key, message, keys_only=True):
                             passed.append(row)
+                        if len(passed) == PASSED_ROWS:
+                            take_passed(passed)
+                            passed = []
                     else:
                         self._add(message)
                         reached = True
                 case Begin(lsn) | Commit(lsn) | Keepalive(lsn):
                     reached = lsn >= target
-        return list(passed)
+        take_passed(passed)
 
     def read(self, until: int) -> WalPage:
         """Return the next page of the rows committed before `until`, a flushed LSN."""

@@ -1,6 +1,7 @@
 """Reading PostgreSQL's WAL, and detecting every case in which events could be missed."""
 
 import threading
+import tracemalloc
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -13,7 +14,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.backend import ReaderOptions
-from bridge.journals.ports.journal import PageLimits
+from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
@@ -392,3 +393,19 @@ def test_a_slot_whose_wal_was_removed_is_lost(private_postgres: PostgresFactory)
     shop.installer().install(None)
     assert keys(Reading(shop).poll()) == [("p", 1)]
     shop.close()
+
+
+def test_the_recent_keys_are_loaded_without_holding_their_rows(shop: Shop) -> None:
+    reading = Reading(shop, PageLimits(max_rows=5_000, max_bytes=8_000_000))
+    reading.poll()
+    last = RECENT_EVENTS + 500
+    shop.fill("p", 1, last, size=200)
+    assert len(reading.poll()) == last
+    tracemalloc.start()
+    try:
+        reading.restart()
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert [key.sequence_nr for key in reading.recent] == list(range(501, last + 1))
+    assert peak < 300 * RECENT_EVENTS
