@@ -10,12 +10,14 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from django.db import DatabaseError
 from sqlalchemy import BigInteger, Column, MetaData, Table, select, update
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from bridge.django.table_names import FROM_START, is_own, quoted, written_tables
+from bridge.django.table_names import FROM_START, is_own, quoted, savepoint, written_tables
 from bridge.errors import OperatorError
+from bridge.logs import get_logger
 from bridge.projections.stores.control import PartitionStart, TagTopics
 from bridge.projections.stores.database import ReadModelDatabase
 from bridge.projections.stores.errors import is_transient, translate_commit_errors, translate_errors
@@ -24,8 +26,18 @@ from bridge.projections.stores.sql_control import SqlControl
 
 __all__ = ["BatchWrites", "TableTracker", "TrackingControl"]
 
+_log = get_logger("bridge.projection")
+
 _LOCK_WAIT_S: Final = 2
 _RECORDING: Final = "recording the read model's tables"
+
+_HAS_EARLIER_ROWS: Final = """
+SELECT 1 FROM {table}
+WHERE EXISTS (SELECT 1 FROM bridge_projection_tables WHERE projection = %s AND table_name = %s)
+  AND NOT EXISTS (SELECT 1 FROM bridge_projection_tables WHERE projection = %s AND table_name = %s)
+LIMIT 1
+"""
+"""Finds a row that no worker of the projection has written, if all their writes were recorded."""
 
 _Starts = Mapping[tuple[str, int], PartitionStart]
 
@@ -43,9 +55,24 @@ class BatchWrites:
         for table in written_tables(sql, connection.vendor):
             if not (table in self.recorded or table in self.new or is_own(table)):
                 self.new.add(table)
+                if self._has_earlier_rows(connection, table):
+                    _warn(self.projection, f"{table} has rows before the first event changes it")
 
     def committed(self) -> None:
         self.recorded |= self.new
+
+    def _has_earlier_rows(self, connection: Any, table: str) -> bool:
+        """Return False also if the role may only insert, or if the name is no table."""
+        name = quoted(table, connection.ops.quote_name).replace("%", "%%")
+        keys = [self.projection, FROM_START, self.projection, table]
+        try:
+            with savepoint(connection), connection.cursor() as cursor:
+                cursor.execute(_HAS_EARLIER_ROWS.format(table=name), keys)
+                return cursor.fetchone() is not None
+        except DatabaseError as e:
+            if is_transient(e):
+                raise
+            return False
 
 
 class TableTracker:
@@ -128,6 +155,12 @@ class TableTracker:
                 f"delete their rows in {self._table.name}",
                 code="projection-offsets",
             )
+        for table, rows in found.items():
+            if rows is None or rows < expected[table]:
+                size = "cannot be read" if rows is None else f"has {rows} rows"
+                _warn(
+                    projection, f"{table} {size}, but had {expected[table]} at the loaded offsets"
+                )
 
     async def _count(self, table: str) -> int | None:
         """Return None if the table is missing or unreadable."""
@@ -164,3 +197,11 @@ class TrackingControl(SqlControl):
     async def initialize(self, projection: str, starts: _Starts) -> None:
         async with self._tracker.starting(projection):
             await super().initialize(projection, starts)
+
+
+def _warn(projection: str, finding: str) -> None:
+    hint = (
+        "if `loaddata` has loaded the read model and the offsets from different dumps, or only one "
+        "of them, events are lost or applied twice: rebuild it with `bridge projection reset`"
+    )
+    _log.warning("read_model_suspect", projection=projection, error=finding, hint=hint)

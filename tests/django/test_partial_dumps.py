@@ -22,6 +22,7 @@ from bridge.projections.stores.control import PartitionStart
 from tests.django.models import Applied, Total
 from tests.django.test_dumps import _flush
 from tests.django.test_store import applied, apply, on_sqlite, sql
+from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import ALL, TOPIC, project
 
 _APPLIED = Applied._meta.db_table
@@ -89,8 +90,17 @@ def _assert_refused(dump, why, store=None):
     assert Path(dump()[0]).read_text() == before
 
 
+def _suspicions(handler=apply, **options):
+    """Run the projection, and return the findings that it logs."""
+    with capture_logs() as logs:
+        project(handler, DjangoStore(), **options)
+    lines = [line for line in logs if line["event"] == "read_model_suspect"]
+    assert all(_REBUILD in line["hint"] for line in lines)
+    return [line["error"] for line in lines]
+
+
 def _assert_goes_on():
-    project(apply, DjangoStore())
+    assert _suspicions() == []
     assert applied() == ALL
 
 
@@ -166,7 +176,22 @@ def test_some_rows_of_a_read_model_only_warn(dump):
     assert f"rows of {_APPLIED} were loaded without the offsets" in _load(rows)
     _flush()
     assert f"{_APPLIED} has 2 rows, but had 10" in _load(offsets, rows)
-    project(apply, DjangoStore())
+    assert _suspicions() == [f"{_APPLIED} has 2 rows, but had 10 at the loaded offsets"]
+    assert _suspicions() == []
+
+
+@pytest.mark.usefixtures("projected")
+def test_a_read_model_without_offsets_in_a_new_database_is_reported_once(dump):
+    def handler(event, _tx):
+        sql("SELECT '; UPDATE no_table'")  # the failed look at it must not abort the batch
+        apply(event)
+
+    file, warning = dump("django")
+    assert _REBUILD in warning
+    _empty_database()
+    _load(file)
+    assert _suspicions(handler) == [f"{_APPLIED} has rows before the first event changes it"]
+    assert _suspicions(handler, partitions=2) == []
 
 
 @pytest.mark.usefixtures("migrated")
@@ -188,7 +213,7 @@ def test_a_projection_with_unknown_tables_warns_until_a_reset(migrated, dump, or
         project(apply, DjangoStore())
         assert dump()[1] == ""
         call_command("migrate", "bridge", verbosity=0)
-        project(apply, DjangoStore(), partitions=2)
+        assert _suspicions(partitions=2) == []
     file, warning = dump("bridge", "django.Applied")
     assert "offsets of projection totals, but not all tables" in warning
     assert dump()[1] == ""
