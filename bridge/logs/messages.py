@@ -105,6 +105,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "failure_details": "The traceback of a failed batch, whose text may quote events.",
     "handler_slow": "A call of the handler has run for 30 s, or for a tenth of its time limit.",
     "on_failure_failed": "The projection's on_failure has raised or hung.",
+    "read_model_suspect": "A table of the read model may not match the offsets.",
     "stores_differ": "Workers of this projection use different databases.",
     "prepared_batch_rolled_back": "A batch that a crash of MariaDB left prepared was rolled back.",
     "event_failed": "An event could not be applied.",
