@@ -174,13 +174,22 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
 @cursors.command()
 @journal_option
 @yes_option()
+@click.option(
+    "--accept-loss-from",
+    "accepted",
+    multiple=True,
+    metavar="ROLE",
+    help="For a journal of messages: a role that cannot be locked out. A message that it writes "
+    "during the upgrade is lost. Repeatable.",
+)
 @pass_state
-def seal(state: CliState, journal: str | None, *, yes: bool) -> None:
+def seal(state: CliState, journal: str | None, accepted: tuple[str, ...], *, yes: bool) -> None:
     """Prepare a journal with ordering wal for pg_upgrade.
 
     Makes its tables refuse new rows, checks that every event is published, and drops the
-    replication slot. Stop the writers first. To go on, on the new server or the old one, run
-    `bridge init` and `bridge cursors reanchor --same-history`.
+    replication slot. For a journal of messages it locks other roles out of the database. Stop the
+    writers first. To go on, on the new server or the old one, run `bridge init` and `bridge cursors
+    reanchor --same-history`.
     """
     from bridge.ops.reanchor.seal import apply_seal, seal_of
 
@@ -190,9 +199,12 @@ def seal(state: CliState, journal: str | None, *, yes: bool) -> None:
     if (found := seal_of(state.config, name)) is None:
         click.echo(f"journal {name}: only ordering wal needs a seal; {UNCHANGED}")
         return
-    confirm(f"Journal {name} will refuse new rows until it is re-anchored. Continue?", yes=yes)
+    effect = f"Journal {name} will refuse new rows"
+    if state.config.journals[name].message_prefix:
+        effect = f"Other roles will be unable to connect to the database of journal {name}"
+    confirm(f"{effect} until it is re-anchored. Continue?", yes=yes)
     with paused_for_command(state, name):
-        apply_seal(state.config, name, found)
+        apply_seal(state.config, name, found, accepted)
         click.echo(
             f"journal {name}: sealed. After the upgrade, or to call it off, run `bridge init` and "
             "`bridge cursors reanchor --same-history`"
@@ -276,5 +288,5 @@ def reanchor(
         confirm(yes=yes)
         reanchorer.run()
         if (found := seal_of(state.config, name)) is not None and found.lift():
-            click.echo("unsealed: the journal accepts new rows")
+            click.echo("unsealed: the journal accepts new events")
         click.echo("done")

@@ -1,6 +1,11 @@
 """The documented procedure for `pg_upgrade` loses no event, and refuses where it could."""
 
+import json
+from contextlib import contextmanager
+
+import psycopg
 import pytest
+from sqlalchemy import make_url
 from sqlalchemy.exc import IntegrityError
 
 from tests.hostile.relays import Relay
@@ -16,10 +21,27 @@ _EVENTS = (
     "CREATE TABLE events (persistence_id text, sequence_nr bigint, payload text NOT NULL, "
     "tags text, timestamp bigint NOT NULL, PRIMARY KEY (persistence_id, sequence_nr))"
 )
+_MESSAGES = {
+    "layout": "custom",
+    "message_prefix": "outbox",
+    "columns": {
+        "persistence_id": '$."key"',
+        "payload": '$."body"',
+        "event_id": '$."id"',
+        "tags_column": '$."topic"',
+    },
+}
+_SUPERUSER = ("--accept-loss-from", "postgres")
+_GRANTS = (
+    "SELECT grantee::regrole::text, privilege_type, is_grantable FROM pg_database, "
+    "aclexplode(coalesce(datacl, acldefault('d', datdba))) WHERE datname = current_database() "
+    "ORDER BY 1, 2"
+)
 _JOURNALS = {
     "snapshot": {"ordering": "snapshot"},
     "wal": {},
     "numbered": _NUMBERED | {"start": "now", "more": {"relay": {"shards": 2}}, "partitions": 2},
+    "messages": _MESSAGES,
 }
 
 
@@ -34,8 +56,31 @@ def _refused(stage, command, words):
     return ended.err
 
 
+def _as(role, url):
+    return make_url(url).set(username=role).render_as_string(hide_password=False)
+
+
+@contextmanager
+def _emitting(url, number):
+    """Write a message as the application, and commit it after the block."""
+    content = {"id": f"a{number}", "key": "a", "topic": "order", "body": {"n": number}}
+    with psycopg.connect(_as("shop", url)) as conn:
+        conn.execute("SELECT pg_logical_emit_message(true, 'outbox', %s)", [json.dumps(content)])
+        yield
+
+
+def _emit(url, number):
+    with _emitting(url, number):
+        pass
+
+
+def _require_locked_out(url):
+    with pytest.raises(psycopg.OperationalError, match="CONNECT privilege"):
+        _emit(url, 0)
+
+
 def _write(stage, number):
-    """Commit an event in each table. The outbox deletes it, and the journal its predecessor."""
+    """Commit an event in each journal. The outbox deletes it, and `events` its predecessor."""
     stage.write("a", number, delete=True)
     stage.sql(
         "INSERT INTO events VALUES ('a', :n, :payload, 'order', 1)",
@@ -43,6 +88,7 @@ def _write(stage, number):
         n=number,
         payload=f'{{"n": {number}}}',
     )
+    _emit(stage.url, number)
 
 
 @pytest.mark.stores
@@ -63,7 +109,8 @@ def test_no_event_is_lost_in_an_upgrade_to_version_18(tmp_path, kafka, app, monk
         url = server.create_database()
         snapshot, *logs = old = list(journals(url))
         snapshot.create_outbox()
-        snapshot.sql(_EVENTS)
+        snapshot.sql(_EVENTS, "CREATE ROLE shop LOGIN")
+        grants = snapshot.sql(_GRANTS)
         for one in old:
             one.bridge.call("init")
         _write(snapshot, 1)
@@ -73,14 +120,17 @@ def test_no_event_is_lost_in_an_upgrade_to_version_18(tmp_path, kafka, app, monk
         for one in logs:
             one.drain()
         for one in old:
-            one.bridge.call(*_SEAL)
+            one.bridge.call(*_SEAL, *_SUPERUSER)
+        _require_locked_out(url)
         with upgraded(server, newest) as successor:
             new = list(journals(successor.url(url.rpartition("/")[2])))
             with pytest.raises(IntegrityError, match="bridge_sealed_"):
                 _write(new[0], 4)
+            _require_locked_out(new[0].url)
             for one in new:
                 one.bridge.call("init")
                 one.bridge.call(*_REANCHOR)
+            assert new[0].sql(_GRANTS) == grants
             _write(new[0], 4)
             _write(new[0], 5)
             for one in new:
@@ -150,3 +200,81 @@ def test_a_new_slot_is_refused_if_rows_may_have_been_written_before_it(stage, fa
     if fault == "new table":
         stage.bridge.call("uninstall")
         assert stage.sql(sealed) == []
+
+
+@pytest.fixture
+def managed(tmp_path, private_postgres, kafka, app):
+    """Two journals of messages in the application's database. bridge's roles are no superusers."""
+    url = private_postgres({}).create_database()
+    database = f'DATABASE "{make_url(url).database}"'
+    with psycopg.connect(url) as conn:
+        conn.execute(
+            "CREATE ROLE shop LOGIN; CREATE ROLE admin LOGIN REPLICATION IN ROLE shop;"
+            'CREATE ROLE "a %s reader" LOGIN; CREATE ROLE relay LOGIN REPLICATION;'
+            f"ALTER {database} OWNER TO shop;"
+            f'GRANT CONNECT ON {database} TO "a %s reader" WITH GRANT OPTION'.encode()
+        )
+    stages = []
+    for name in "ab":
+        (tmp_path / name).mkdir()
+        one = OutboxStage(tmp_path / name, _as("admin", url), kafka.bootstrap_servers, app + name)
+        one.configure(**_MESSAGES)
+        one.bridge.call("init", "--relay-role", "relay")
+        one.drain()
+        stages.append(one)
+    return stages
+
+
+_SEAL_MESSAGES = (*_SEAL, "--accept-loss-from", "admin", *_SUPERUSER)
+
+
+@pytest.mark.extended
+def test_a_seal_of_messages_keeps_writers_out_until_the_last_one_is_lifted(managed):
+    first, second = managed
+    url, grants = first.url, first.sql(_GRANTS)
+    relay = first.bridge.but_for("journals.orders.url", _as("relay", url), "relay")
+    not_owner = relay.end_of_call(*_SEAL_MESSAGES)
+    assert (not_owner.code, "as shop" in not_owner.err) == (3, True), not_owner
+    refusal = _refused(first, (*_SEAL, *_SUPERUSER), "cannot lock out the roles admin;")
+    assert " ".join(_SEAL_MESSAGES[3:]) in " ".join(refusal.split())
+    with _emitting(url, 1):
+        _refused(first, _SEAL_MESSAGES, "role shop")
+    with psycopg.connect(url):
+        _refused(first, _SEAL_MESSAGES, "role admin")
+    _refused(first, _SEAL_MESSAGES, "events that no relay has published")
+    assert first.sql(_GRANTS) == grants
+    second.drain()
+    with Relay(relay) as running:
+        wait_until(lambda: first.values() == {"a": [1]}, 60, "it is published")
+        first.bridge.call("pause")
+        for one in (first, first, second):
+            one.bridge.call(*_SEAL_MESSAGES)
+        with psycopg.connect(_as("postgres", url)) as conn:  # as the upgrade does
+            conn.execute(
+                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'relay'"
+            )
+        wait_until(lambda: "CONNECT privilege" in relay.log.read_text(), 60, "it is locked out")
+        for one in managed:
+            _require_locked_out(url)
+            one.bridge.call("init")
+            assert "unsealed" in one.bridge.call(*_REANCHOR)
+        assert first.sql(_GRANTS) == grants
+        _emit(url, 2)
+        first.bridge.call("resume")
+        wait_until(lambda: first.values() == {"a": [1, 2]}, 60, "the relay goes on")
+        running.check_alive()
+
+
+@pytest.mark.extended
+def test_a_lockout_that_was_opened_is_refused_and_still_undone(managed):
+    first, second = managed
+    grants = first.sql(_GRANTS)
+    for one in managed:
+        one.bridge.call(*_SEAL_MESSAGES)
+    first.sql(f'GRANT CONNECT ON DATABASE "{make_url(first.url).database}" TO shop')
+    first.bridge.call("init")
+    assert "are lost" in _refused(first, _REANCHOR, "the roles shop can connect")
+    assert "they are lost" in first.bridge.call("cursors", "reanchor", "--yes")
+    second.bridge.call("uninstall")
+    assert first.sql(_GRANTS) == grants
+    assert first.sql("SELECT FROM pg_namespace WHERE nspname LIKE 'bridge_sealed%'") == []

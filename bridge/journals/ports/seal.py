@@ -1,10 +1,10 @@
 """The port that carries a journal's cursors to a new replication slot, as after `pg_upgrade`.
 
-Rows that are written and deleted while there is no slot leave no trace. So the journal is sealed
-first: it refuses new rows until the cursors are on the new slot.
+Messages, and rows that are deleted again, leave no trace while there is no slot. So the journal is
+sealed first: it refuses new events until the cursors are on the new slot.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Protocol, runtime_checkable
 
 from bridge.core.model.cursor import Cursor
@@ -16,23 +16,29 @@ __all__ = ["Seal", "Sealable"]
 class Seal(Protocol):
     """Each method opens its own connection, can be repeated, and raises `BridgeError`."""
 
-    def apply(self, cursors: Sequence[Cursor], end_of: Callable[[Cursor], Position]) -> None:
-        """Make the journal refuse new rows, and drop its slot.
+    def apply(
+        self,
+        cursors: Sequence[Cursor],
+        end_of: Callable[[Cursor], Position],
+        accepted: Collection[str] = (),
+    ) -> None:
+        """Make the journal refuse new events, and drop its slot.
 
         Args:
             end_of: reads from a cursor to the journal's end. It raises `OperatorError` if it finds
                 an event of that shard, and the journal is then left unsealed.
+            accepted: the roles that may stay able to write. Any other raises `OperatorError`.
         """
 
     def new_positions(self, cursors: Sequence[Cursor]) -> Mapping[int, Position] | None:
         """Return by shard where the sealed cursors go on in the new slot; None without a seal.
 
         Raises:
-            OperatorError: there is no new slot, or rows may have been written since the seal.
+            OperatorError: there is no new slot, or events may have been written since the seal.
         """
 
     def lift(self) -> bool:
-        """Let the journal accept rows again; return whether it was sealed."""
+        """Let the journal accept events again; return whether it was sealed."""
 
 
 @runtime_checkable

@@ -1,5 +1,6 @@
 """`bridge cursors seal`: prepare a journal that is read from the WAL for the loss of its slot."""
 
+from collections.abc import Collection
 from contextlib import closing
 from functools import partial
 
@@ -29,12 +30,15 @@ def seal_of(config: Config, journal: str) -> Seal | None:
         return outbox.seal() if isinstance(outbox, Sealable) else None
 
 
-def apply_seal(config: Config, journal: str, seal: Seal) -> None:
+def apply_seal(config: Config, journal: str, seal: Seal, accepted: Collection[str] = ()) -> None:
     """Seal a journal at its committed cursors.
+
+    Args:
+        accepted: see `Seal.apply`.
 
     Raises:
         FencedError: relays are running.
-        OperatorError: the journal may have unpublished events.
+        OperatorError: the journal may have unpublished events, or a writer cannot be kept out.
         BridgeError: the database or the brokers cannot be read.
     """
     brokers = brokers_of(config)
@@ -49,7 +53,7 @@ def apply_seal(config: Config, journal: str, seal: Seal) -> None:
             "run `bridge relay --until-caught-up`, then this command again",
             code="command-refused",
         )
-    seal.apply(cursors, partial(_end_without_events, config, journal))
+    seal.apply(cursors, partial(_end_without_events, config, journal), accepted)
 
 
 def _end_without_events(config: Config, journal: str, cursor: Cursor) -> Position:

@@ -1,13 +1,13 @@
-"""Seal a journal with a CHECK constraint that no row passes, and that `pg_upgrade` carries over.
+"""Seal a journal with a guard that refuses new events, and that `pg_upgrade` carries over.
 
-The record in `bridge_state` is written once the constraint is in place and the WAL has no event
-after the cursors. While both exist, these cursors have read everything.
+The record in `bridge_state` is written once the guard is in place and the WAL has no event after
+the cursors. While both exist, these cursors have read everything.
 """
 
 import json
 import random
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import asdict, dataclass
 
@@ -25,6 +25,7 @@ from bridge.journals.postgres.db.table_set import members_of
 from bridge.journals.postgres.setup.install_step import transaction
 from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.setup.lock_retry import execute
+from bridge.journals.postgres.wal.lockout import Lockout
 from bridge.journals.postgres.wal.publication_watch import write_state
 from bridge.journals.postgres.wal.slot import (
     WalNames,
@@ -52,45 +53,88 @@ class _Record:
     Attributes:
         began: identifies the slot that the cursors have read to its end.
         last_numbers: the number of the last event, by each cursor's `_fingerprint`.
+        accepted: the roles that a `Lockout` may admit.
     """
 
     began: int
     last_numbers: dict[str, int]
+    accepted: Sequence[str] = ()
+
+
+class _Constraints:
+    """The guard of tables: a CHECK constraint that no row passes. See `Lockout` for the methods."""
+
+    def __init__(self, conn: _Conn, names: WalNames) -> None:
+        self._conn = conn
+        self._names = names
+        self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
+
+    def gap(self) -> str | None:
+        if unsealed := self._unsealed():
+            return f"table {unsealed[0].as_string(None)} lacks the constraint {self._names.seal}"
+        return None
+
+    def check(self) -> None:
+        """Do nothing: a constraint binds every role and session."""
+
+    def apply(self) -> None:
+        for table in self._unsealed():  # the lock waits for the writers' open transactions
+            self._alter(self._names.statement("seal", member=table))
+
+    def lift(self) -> bool:
+        if is_sealed := bool(self._sealed()):
+            self._alter(self._names.statement("unseal"))
+        return is_sealed
+
+    def _sealed(self) -> set[TupleRow]:
+        return set(self._conn.execute(self._names.statement("sealed").encode()))
+
+    def _unsealed(self) -> list[sql.Identifier]:
+        table = self._names.table
+        tables = [(table.schema, table.table)]
+        if table.is_pattern:
+            tables = [(one.schema, one.name) for one in members_of(self._conn, table)]
+        sealed = self._sealed()
+        return [sql.Identifier(*one) for one in tables if one not in sealed]
+
+    def _alter(self, statement: str) -> None:
+        execute(self._conn, self._names.table, [transaction([statement])], self._retry)
 
 
 class WalSeal:
-    """A `Seal`. The role must own the journal's tables, except to find that there is no seal."""
+    """A `Seal`. To change it, the role must own the tables, or for messages the database."""
 
     def __init__(self, target: SqlTarget[JournalTable]) -> None:
         self._url = target.url
         self._table = target.table
         self._state = PostgresState(target.relay, target.table)
-        self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
-    def apply(self, cursors: Sequence[Cursor], end_of: Callable[[Cursor], Position]) -> None:
-        if self._table.message_prefix:
-            raise SetupError(
-                f"journal {self._table.display_name} cannot be sealed: it consists of messages, "
-                "which no constraint can refuse",
-                "stop the writers, run `bridge relay --until-caught-up` and drop the slot; after "
-                "the upgrade run `bridge init` and `bridge cursors reanchor`",
-                code="unsupported",
-            )
+    def apply(
+        self,
+        cursors: Sequence[Cursor],
+        end_of: Callable[[Cursor], Position],
+        accepted: Collection[str] = (),
+    ) -> None:
         fingerprints = set(map(_fingerprint, cursors))
         with self._connection() as (conn, names):
-            record, unsealed = _record(conn, names), self._unsealed(conn, names)
-            if unsealed or record is None or record.last_numbers.keys() != fingerprints:
-                for cursor in cursors:  # so that the usual refusal fails no writer
+            record = _record(conn, names)
+            if (
+                record is None
+                or record.last_numbers.keys() != fingerprints
+                or self._guard(conn, names, record.accepted).gap()
+            ):
+                guard = self._guard(conn, names, accepted)
+                for cursor in cursors:  # so that the usual refusals fail no writer
                     end_of(cursor)
+                guard.check()
                 write_state(conn, names, _KEY, "")
                 try:
-                    for table in unsealed:  # the lock waits for the writers' open transactions
-                        self._alter(conn, names.statement("seal", member=table))
+                    guard.apply()
                     numbers = {_fingerprint(one): last_number(end_of(one)) for one in cursors}
                 except (OperatorError, SetupError):
-                    self._alter(conn, names.statement("unseal"))
+                    guard.lift()
                     raise
-                record = _Record(require_slot(conn, self._table)[1].began, numbers)
+                record = _Record(require_slot(conn, self._table)[1].began, numbers, [*accepted])
                 write_state(conn, names, _KEY, json.dumps(asdict(record)))
             drop_slot(conn, names)
 
@@ -112,35 +156,29 @@ class WalSeal:
                 for one in cursors
                 if (number := record.last_numbers.get(_fingerprint(one))) is not None
             }
-            if sealed and (unsealed := self._unsealed(conn, names)):
+            if sealed and (gap := self._guard(conn, names, record.accepted).gap()):
                 raise OperatorError(
-                    f"journal {self._table.display_name}: table {unsealed[0].as_string(None)} "
-                    f"lacks the constraint {names.seal}, so it may have had rows that no relay "
-                    "has read",
-                    "run `bridge cursors reanchor` without --same-history, which publishes those "
-                    "that were not deleted",
+                    f"journal {self._table.display_name}: {gap}, so it may have had events that no "
+                    "relay has read",
+                    "run `bridge cursors reanchor` without --same-history. It publishes the rows "
+                    "that were not deleted; deleted rows and messages from that time are lost",
                     code="reanchor-refused",
                 )
             return sealed
 
     def lift(self) -> bool:
         with self._connection() as (conn, names):
-            if is_sealed := bool(conn.execute(names.statement("sealed").encode()).fetchall()):
-                self._alter(conn, names.statement("unseal"))
+            was_sealed = self._guard(conn, names, ()).lift()
             if _record(conn, names) is not None:
                 write_state(conn, names, _KEY, "")
-            return is_sealed
+            return was_sealed
 
-    def _unsealed(self, conn: _Conn, names: WalNames) -> list[sql.Identifier]:
-        table = self._table
-        tables = [(table.schema, table.table)]
-        if table.is_pattern:
-            tables = [(one.schema, one.name) for one in members_of(conn, table)]
-        sealed = set(conn.execute(names.statement("sealed").encode()))
-        return [sql.Identifier(*one) for one in tables if one not in sealed]
-
-    def _alter(self, conn: _Conn, statement: str) -> None:
-        execute(conn, self._table, [transaction([statement])], self._retry)
+    def _guard(
+        self, conn: _Conn, names: WalNames, accepted: Collection[str]
+    ) -> Lockout | _Constraints:
+        if self._table.message_prefix:
+            return Lockout(conn, names, accepted)
+        return _Constraints(conn, names)
 
     @contextmanager
     def _connection(self) -> Iterator[tuple[_Conn, WalNames]]:

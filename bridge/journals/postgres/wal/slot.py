@@ -110,7 +110,7 @@ class WalNames:
 
     Attributes:
         slot: name of the slot and of its publication.
-        seal: name of the constraint of `WalSeal`.
+        seal: name of the constraint of `WalSeal`, or of the schema of a `Lockout`.
     """
 
     def __init__(self, table: JournalTable, slot: str) -> None:

@@ -14,6 +14,7 @@ from psycopg import Connection, sql
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
+from bridge.journals.postgres.wal.lockout import lockout_statement
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
 from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, slot_status
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
@@ -50,7 +51,10 @@ def slot_statements(names: WalNames, server_version: int) -> tuple[str, ...]:
 
 def removal_statements(names: WalNames) -> tuple[str, ...]:
     """Return the statements that drop everything that those two create, and a seal."""
-    return tuple(map(names.statement, (*_DROP, "drop_publication", "drop_before", "unseal")))
+    drops = map(names.statement, (*_DROP, "drop_publication", "drop_before"))
+    if names.table.message_prefix:
+        return (*drops, lockout_statement(names, "let_in"))
+    return (*drops, names.statement("unseal"))
 
 
 def create_publication(conn: Connection[Any], names: WalNames) -> None:
