@@ -13,10 +13,9 @@ from bridge.core.relay.resharding import unfinished
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger
-from bridge.errors import OperatorError
+from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.registry import open_journal
-from bridge.journals.shared.witness import REANCHOR
 from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import read_parked, topic_names
@@ -34,10 +33,14 @@ __all__ = ["SameHistoryReanchorer"]
 TAIL_OFFSETS = 20
 """Offsets read from the end of each partition, including transaction markers."""
 
+_DIVERGED: frozenset[ErrorCode] = frozenset({"database-changed", "ids-reused"})
+"""The database does not continue the cursor. A reader's hint would advise this very command."""
+
 _COMPARE = "run `bridge cursors reanchor` without --same-history"
 _NOT_SEALED = (
-    f"{_COMPARE}. It cannot publish rows that were deleted before they were read: if you still "
-    "have the server from before an upgrade, go back to it and start with `bridge cursors seal`"
+    f"{_COMPARE}. It cannot publish messages, or rows that were deleted before they were read: if "
+    "you still have the server from before an upgrade, go back to it and start with `bridge "
+    "cursors seal`"
 )
 
 
@@ -69,7 +72,7 @@ class SameHistoryReanchorer:
         try:
             self._check()
         except OperatorError as e:
-            if e.hint != REANCHOR:  # which would advise this very command
+            if e.code not in _DIVERGED:
                 raise
             raise OperatorError(e.what, _NOT_SEALED if seal else _COMPARE, code=e.code) from None
 
