@@ -20,6 +20,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
+from functools import partial
 from itertools import count
 
 from bridge.config import Config
@@ -50,9 +51,9 @@ from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.kafka.record_formats import formatter_of, schema_ids_of
 from bridge.kafka.state.cursors import latest_cursors
+from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages
 from bridge.ops.audit.progress import ProgressCallback, with_progress
-from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
 from bridge.ops.projection.spool import EventKey, EventSpool, SpooledEvent
 from bridge.ops.projection.topics import SubscribedTopics
@@ -141,9 +142,12 @@ class JournalCut:
         return cursors[shard]
 
     def _add_keys(self, spool: EventSpool, shard: int) -> None:
-        cursor = self._cursor(shard)
+        latest = partial(self._cursor, shard)
+        cursor, source = open_current_source(
+            self._config, self._name, latest(), latest, lambda one: one
+        )
         owns, tags = Shard(shard, cursor.shards).owns, self._topic_of.keys()
-        with closing(open_source(self._config, self._name, cursor)) as source:
+        with closing(source):
             rows = with_progress(source.rows(), self._progress, f"listing {self._name}", 0)
             spool.add_keys(
                 (

@@ -11,16 +11,18 @@ from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
+from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import cursor_store, read_parked, topic_names
+from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.placement import grown_topics
 from bridge.ops.audit.topics import read_offset_ranges
 from bridge.ops.verify.report import FindingKind
 from bridge.retry import attempts
 
-__all__ = ["CapturedOffsets", "capture_offsets"]
+__all__ = ["CapturedOffsets", "capture_offsets", "open_at_capture"]
 
 _APPEAR_S = 5.0
 """How long a topic in the cursor may be missing from a broker's metadata."""
@@ -49,6 +51,13 @@ class CapturedOffsets:
     spans: OffsetRanges
     cut_over: CutOver | None
     grown: Mapping[str, PartitionHistory]
+
+    def above(self, spans: OffsetRanges) -> OffsetRanges:
+        """Return the parts of later offset ranges that lie above these high watermarks."""
+        return {
+            at: (min(end, max(first, self.spans.get(at, (0, 0))[1])), end)
+            for at, (first, end) in spans.items()
+        }
 
     def is_lost(self, persistence_id: bytes, sequence_nr: int) -> bool:
         """Return whether re-anchoring recorded this event as lost from the journal."""
@@ -88,6 +97,23 @@ def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedO
     taken, cut_over = sum(one.rows for one in cursors), CutOver.from_notes(parked.notes)
     grown = grown_topics(topics, cursors)
     return CapturedOffsets(cursor, taken, parked, partitions, spans, cut_over, grown)
+
+
+def open_at_capture(
+    config: Config, journal: str, brokers: Brokers, captured: CapturedOffsets, *, contents: bool
+) -> tuple[CapturedOffsets, VerifySource]:
+    """Take the journal's snapshot; capture again first if the log after the cursor is gone.
+
+    With a new capture, the caller must also read the records that lie `above` the old one.
+    """
+    return open_current_source(
+        config,
+        journal,
+        captured,
+        lambda: capture_offsets(config, journal, brokers),
+        lambda one: one.cursor,
+        contents=contents,
+    )
 
 
 def _cursors(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:

@@ -29,9 +29,8 @@ from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import topic_names
 from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.progress import ProgressCallback
-from bridge.ops.audit.sources import open_source
 from bridge.ops.verify.absences import EventInTopic
-from bridge.ops.verify.captured_offsets import CapturedOffsets
+from bridge.ops.verify.captured_offsets import CapturedOffsets, open_at_capture
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
 from bridge.ops.verify.merge import FoundRecord
 from bridge.ops.verify.report import FindingKind, Report
@@ -138,7 +137,7 @@ class IncrementalCheck:
         ahead = Spill()
         try:
             new = [key for key in purged if key not in self._purged] if self._last else []
-            self._compare(captured, new, report, candidates, progress, ahead)
+            captured = self._compare(captured, new, report, candidates, progress, ahead)
         except BaseException:
             ahead.close()
             self._highest = RecentSequenceNumbers()  # the same records will be read again
@@ -154,33 +153,35 @@ class IncrementalCheck:
         candidates: Candidates,
         progress: ProgressCallback,
         ahead: Spill,
-    ) -> None:
-        config, spans = self._config, self._spans(captured)
-        with Spill() as spill:
+    ) -> CapturedOffsets:
+        """Return the capture up to which it has compared, which may be a later one."""
+        config, contents = self._config, not report.keys_only
+
+        def add_records(upto: CapturedOffsets, spans: OffsetRanges) -> Comparison:
             comparison = Comparison(
-                report,
-                spill,
-                captured,
-                Selection(),
-                self._numbers,
-                ahead.add_record,
-                only_new=True,
+                report, spill, upto, Selection(), self._numbers, ahead.add_record, only_new=True
             )
-            contents = not report.keys_only
             new = read_journal_records(
                 config,
                 self._journal,
                 self._brokers,
-                captured.cut_over,
+                upto.cut_over,
                 spans,
                 progress=progress,
                 parts=contents,
             )
-            records = comparison.found(new)
+            spill.add_found(self._in_order(comparison.found(new), candidates))
+            return comparison
+
+        with Spill() as spill:
             spill.add_found(self._carried_over(captured))
-            spill.add_found(self._in_order(records, candidates))
-            source = open_source(config, self._journal, captured.cursor, contents=contents)
+            comparison, done = add_records(captured, self._spans(captured)), captured
+            captured, source = open_at_capture(
+                config, self._journal, self._brokers, done, contents=contents
+            )
             with closing(source):
+                if captured is not done:
+                    comparison = add_records(captured, done.above(captured.spans))
                 last = self._last or captured
                 names = topic_names(config, self._journal)
                 rows = source.rows_since(last.cursor)
@@ -197,6 +198,7 @@ class IncrementalCheck:
                         candidates.add(finding.entry.persistence_id)
                     elif finding.kind in _COUNTED and self._last is not None:
                         report.add(finding.kind, comparison.example(finding))
+        return captured
 
     def _without_record(
         self, purged: Sequence[RowKey], spill: Spill, source: VerifySource, names: TopicNames

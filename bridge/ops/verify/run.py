@@ -13,6 +13,9 @@ delivers commits that still wait for a standby; until they are visible they look
 For rows purged from the outbox, the journal shows only that they are published, not when. If such a
 row has no record, the offsets above step 2's are searched.
 
+If relays have released the log after the cursor by step 3, steps 1 and 2 are repeated. The records
+that were added are then read after the snapshot, which still follows their high watermarks.
+
 This holds for each entity separately. So it also holds for a selection of entities, provided that
 all their rows are compared and their partitions are read from the start.
 
@@ -29,6 +32,7 @@ from itertools import chain
 from bridge.config import Config
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import topic_names
 from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.later_records import read_journal_records
@@ -36,12 +40,11 @@ from bridge.ops.audit.numbered_source import NumberedSource
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
 from bridge.ops.audit.retention import Retention
-from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
 from bridge.ops.verify.absences import Absences, EventInTopic
-from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets
-from bridge.ops.verify.comparison import Comparison, VerifyFinding
+from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets, open_at_capture
+from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.selected_rows import selected_rows
 from bridge.ops.verify.selection import Selection, bucket_count
@@ -130,39 +133,41 @@ def compare(
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    placement = Placement(config, report.journal, captured.partitions, captured.grown)
     layout = config.journals[report.journal].effective_layout
-    spans = {
-        (topic, partition): captured.spans[topic, partition]
-        for topic in captured.partitions
-        for count in placement.counts(topic)
-        for partition in (selection.partitions(count) if placement.keys_are_ids else range(count))
-    }
-    names = topic_names(config, report.journal)
+    names, numbers = topic_names(config, report.journal), TopicInterner()
     contents, letters = not report.keys_only, dead_letter_topic_name(config.app, report.journal)
-    with Spill() as spill, _DeadLetters(brokers, letters) as dead_letters:
+
+    def add_records(upto: CapturedOffsets, done: CapturedOffsets | None) -> Comparison:
+        placement = Placement(config, report.journal, upto.partitions, upto.grown)
+        spans = _selected_spans(upto, placement, selection)
         absences = Absences(
             spill,
-            Retention(brokers.settings, spans, placement, captured.cut_over),
-            captured.cut_over,
+            Retention(brokers.settings, spans, placement, upto.cut_over),
+            upto.cut_over,
             unnumbered=layout.sequence_nr is None,
             never_expired=never_expired,
         )
-        comparison = Comparison(report, spill, captured, selection, absences=absences)
+        comparison = Comparison(report, spill, upto, selection, numbers, absences=absences)
         wants = comparison.wants if placement.keys_are_ids and not selection.everything else None
         records = read_journal_records(
             config,
             report.journal,
             brokers,
-            captured.cut_over,
-            spans,
+            upto.cut_over,
+            done.above(spans) if done else spans,
             wants=wants,
             progress=progress,
             parts=contents,
         )
         spill.add_found(comparison.found(records))
-        source = open_source(config, report.journal, captured.cursor, contents=contents)
+        return comparison
+
+    with Spill() as spill, _DeadLetters(brokers, letters) as dead_letters:
+        comparison, done = add_records(captured, None), captured
+        captured, source = open_at_capture(config, report.journal, brokers, done, contents=contents)
         with closing(source):
+            if captured is not done:
+                comparison = add_records(captured, done)
             total = captured.taken // max(selection.buckets, 1)
             rows = with_progress(
                 selected_rows(source, selection), progress, "reading the journal", total
@@ -180,6 +185,17 @@ def compare(
                 report.add(kind, example)
 
 
+def _selected_spans(
+    captured: CapturedOffsets, placement: Placement, selection: Selection
+) -> OffsetRanges:
+    return {
+        (topic, partition): captured.spans[topic, partition]
+        for topic in captured.partitions
+        for count in placement.counts(topic)
+        for partition in (selection.partitions(count) if placement.keys_are_ids else range(count))
+    }
+
+
 def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spill) -> bool:
     """Return whether a release explains the finding: its outbox copy may have been edited."""
     key = finding.entry.persistence_id, finding.entry.sequence_nr
@@ -195,5 +211,4 @@ def _records_since(
 ) -> Iterator[TopicRecord]:
     """Read the records above the captured high watermarks."""
     spans = read_offset_ranges(brokers.settings, captured.partitions)
-    since = {at: (max(first, captured.spans[at][1]), end) for at, (first, end) in spans.items()}
-    return read_records(brokers.settings, since, parts=True, source=source)
+    return read_records(brokers.settings, captured.above(spans), parts=True, source=source)

@@ -11,13 +11,18 @@ import pytest
 from ruamel.yaml import YAML
 
 from bridge import writer
+from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError
+from bridge.kafka.factory import kafka_topics
+from bridge.ops.audit import current_source
+from bridge.ops.cursors.show import read_cursors
 from bridge.ops.projection import catching_up, journal_cut
 from bridge.projections import Event, OutageError, SqlStore
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.purging import purge_all
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject
 from tests.ops.projection.site import TARGET, Site, keys
+from tests.ops.verify.test_wal import ADVANCE
 from tests.projections.shop import ReadModel, soon
 from tests.projections.stores.databases import sync_engine
 from tests.services.registry_mock import MockRegistry, mock_registry
@@ -308,6 +313,30 @@ def test_an_existing_table_in_postgresql(site: Site, how: dict[str, str]) -> Non
 @pytest.mark.parametrize("ordering", ["gaps", "wal"])
 def test_other_orderings_in_postgresql(site: Site, ordering: str) -> None:
     _rebuilds(site, site.write, layout="bridge", ordering=ordering)
+
+
+@pytest.mark.extended
+def test_a_rebuild_goes_on_if_the_slot_passes_its_cursor(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.shop.configure(journal={"layout": "bridge", "ordering": "wal"})
+    _published(site)
+    original, more = current_source.open_source, [("a", 3)]
+
+    def overtaken(config: Any, name: str, *arguments: Any, **options: Any) -> Any:
+        if more:
+            site.write(more.pop())
+            site.shop.relay()
+            [found] = read_cursors(config, name, kafka_topics(config))
+            assert isinstance(found.cursor.position, WalPosition)
+            site.shop.execute(ADVANCE.format(found.cursor.position.lsn))
+        return original(config, name, *arguments, **options)
+
+    monkeypatch.setattr(current_source, "open_source", overtaken)
+    site.rebuild()
+    assert sorted(keys(site.applied)) == sorted(_SIX)
+    site.catch_up()
+    assert keys(site.applied)[6:] == [("a", 3)]
 
 
 @pytest.mark.slow

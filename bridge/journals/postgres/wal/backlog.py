@@ -56,6 +56,8 @@ def pending_rows(
         events = WalRowConverter(conn, table, names, ReadQueries(table, _BLOCK), _BLOCK)
         with closing(reader):
             reader.begin(start, start.lsn)
+            # If the slot advanced before it was copied, the server has skipped rows silently.
+            require_retained(table.display_name, slot, slot_status(conn, names), start)
             reached = False
             while not reached:
                 rows, _, reached = reader.read(until)

@@ -1,0 +1,47 @@
+"""Open a journal's verify source at a cursor that running relays may have left behind.
+
+The source of a journal that is read from a log needs the log after the cursor. Relays release it as
+they go on, so a cursor that was read some time ago may be too old.
+"""
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.errors import BridgeError
+from bridge.journals.ports.verify import VerifySource
+from bridge.ops.audit.sources import open_source
+
+__all__ = ["open_current_source"]
+
+State = TypeVar("State")
+
+_RETRIES = 10
+"""A retry fails only if relays release the new cursor's log too, in the moment after it is read."""
+
+
+def open_current_source(
+    config: Config,
+    name: str,
+    state: State,
+    read_again: Callable[[], State],
+    cursor_of: Callable[[State], Cursor | None],
+    *,
+    contents: bool = False,
+) -> tuple[State, VerifySource]:
+    """Return `state`, or a later one if its cursor's log is gone, and the source at that cursor.
+
+    Raises:
+        OperatorError: the log is gone although the cursor has not moved.
+    """
+    for _ in range(_RETRIES):
+        try:
+            return state, open_source(config, name, cursor_of(state), contents=contents)
+        except BridgeError as e:
+            if e.code != "log-lost":
+                raise
+            failed, state = state, read_again()
+            if cursor_of(state) == cursor_of(failed):
+                raise
+    return state, open_source(config, name, cursor_of(state), contents=contents)
