@@ -1,4 +1,8 @@
--- Statements that end the WAL senders of former relays.
+-- Statements that keep bridge's WAL senders from harming the server.
+
+-- name: open_transactions
+SELECT transactionid::text FROM pg_catalog.pg_locks
+WHERE locktype = 'transactionid' AND mode = 'ExclusiveLock' AND granted
 
 -- name: end_readers
 SELECT pg_catalog.pg_terminate_backend(active_pid) FROM pg_catalog.pg_replication_slots

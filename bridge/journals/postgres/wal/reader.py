@@ -140,7 +140,7 @@ class WalReader:
         return WalPage(found, end, reached=end.lsn >= until)
 
     def confirm(self, lsn: int) -> None:
-        """Advance the stream's copy of the slot; only right after `may_confirm`."""
+        """Advance the stream's copy of the slot; only to what `FlushLimit` has just allowed."""
         if self._stream is not None:
             self._stream.confirm(lsn, self._end[0])
 

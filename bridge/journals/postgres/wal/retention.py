@@ -18,7 +18,7 @@ from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.timelines import has_standbys
 from bridge.journals.postgres.wal.seal import WalSeal
-from bridge.journals.postgres.wal.senders import end_holder, may_confirm
+from bridge.journals.postgres.wal.senders import FlushLimit, end_holder
 from bridge.journals.postgres.wal.slot import (
     SlotStatus,
     WalNames,
@@ -87,6 +87,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         self._published = 0
         self._published_at: deque[tuple[float, int]] = deque()
         self._holder: SlotHolder | None = None
+        self._limit = FlushLimit()
         self._takes_over = True
         self._wait = StandbyWait()
 
@@ -142,17 +143,18 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
             lsn = max(lsn, self._published_before(self._kept_s))
         if lsn <= (now.confirmed or 0):
             return False
-        if self._holder is not None and (hurries or _is_backlog(now) or not self._may_confirm()):
+        if self._holder is not None:
+            if not (hurries or _is_backlog(now)) and (allowed := self._allowed(lsn)) is not None:
+                if allowed > (now.confirmed or 0):
+                    self._holder.advance(allowed)
+                return False
             self._let_go()  # until the next `hold`
             self._when_free()
-        if self._holder is not None:
-            self._holder.advance(lsn)
-        else:
-            advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
-            # Another relay may be holding or advancing it right now.
-            with self._errors(), suppress(errors.ObjectInUse):
-                for _ in range(_URGENT_PASSES if hurries else 1):
-                    self._connected().execute(advance.encode())
+        advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
+        # Another relay may be holding or advancing it right now.
+        with self._errors(), suppress(errors.ObjectInUse):
+            for _ in range(_URGENT_PASSES if hurries else 1):
+                self._connected().execute(advance.encode())
         return False
 
     def seal(self) -> WalSeal:
@@ -179,9 +181,9 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
                 break
         return now
 
-    def _may_confirm(self) -> bool:
+    def _allowed(self, lsn: int) -> int | None:
         with self._errors():
-            return may_confirm(self._connected())
+            return self._limit.allowed(self._connected(), lsn)
 
     def _is_synchronized(self, now: SlotStatus) -> bool:
         with self._errors():

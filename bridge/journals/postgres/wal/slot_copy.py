@@ -6,7 +6,7 @@ from typing import Any
 from psycopg import Connection
 
 from bridge.journals.postgres.wal.reader import WalReader
-from bridge.journals.postgres.wal.senders import may_confirm
+from bridge.journals.postgres.wal.senders import FlushLimit
 from bridge.journals.postgres.wal.slot import SlotStatus
 
 __all__ = ["SlotCopy"]
@@ -22,14 +22,17 @@ class SlotCopy:
     def __init__(self, made_from: SlotStatus) -> None:
         self._made_at = time.monotonic()
         self._seen = self._followed = made_from
+        self._limit = FlushLimit()
+        self._confirmed = made_from.confirmed or 0
 
     def follow(self, now: SlotStatus, conn: Connection[Any], reader: WalReader) -> bool:
-        """Advance the copy as far as the journal's slot; return False if it must be replaced."""
+        """Advance the copy after the journal's slot; return False if it must be replaced."""
         if now.confirmed and now.confirmed != self._seen.confirmed:
             self._seen = now
-            if may_confirm(conn):
-                reader.confirm(now.confirmed)
-                self._followed = now
+            allowed = self._limit.allowed(conn, now.confirmed) or 0
+            if allowed > self._confirmed:
+                reader.confirm(allowed)
+                self._followed, self._confirmed = now, allowed
         is_old = time.monotonic() - self._made_at >= REPLACE_AFTER_S
         return (
             not is_old

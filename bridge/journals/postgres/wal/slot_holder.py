@@ -46,7 +46,7 @@ class SlotHolder:
         return self._thread.is_alive()
 
     def advance(self, lsn: int) -> None:
-        """Move the slot to `lsn`; only right after `may_confirm`."""
+        """Move the slot to `lsn`, which `FlushLimit` has just allowed."""
         with self._using, suppress(BridgeError):  # the thread ends of the same error
             self._stream.confirm(lsn, self._reached)
 

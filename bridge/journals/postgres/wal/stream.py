@@ -121,8 +121,9 @@ class WalStream:
         self._is_asked = True
 
     def confirm(self, lsn: int, reached: int) -> None:
-        """Advance the slot in use, and withdraw the flush position at once. See `may_confirm`."""
-        self._send(status_update(reached, flushed=lsn), status_update(reached))
+        """Advance the slot in use, and withdraw the flush position at once. See `FlushLimit`."""
+        # Beside a flush position, the received one would acknowledge `remote_write` commits.
+        self._send(status_update(lsn, flushed=lsn), status_update(reached))
 
     def close(self) -> None:
         """Disconnect; the server drops the copy of the slot."""

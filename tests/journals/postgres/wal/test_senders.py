@@ -8,7 +8,8 @@ import pytest
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.wal import slot_copy
-from bridge.journals.postgres.wal.senders import may_confirm
+from bridge.journals.postgres.wal.senders import FlushLimit
+from bridge.journals.postgres.wal.stream import WalStream
 from tests.contracts.journal_subject import keys
 from tests.journals.postgres.wal.test_journal import TABLE, Shop, caught_up
 from tests.waiting import wait_until
@@ -52,6 +53,56 @@ def test_no_commit_is_acknowledged_for_a_relay(private_postgres, monkeypatch):
         assert shop.run(_SENDERS, False) != [(None,)]
 
 
+@pytest.mark.parametrize("level", ["on", "remote_write"])
+def test_a_setting_that_changes_during_an_advance_releases_no_commit(
+    private_postgres, monkeypatch, level
+):
+    server = private_postgres({"synchronous_commit": "local"})
+    confirm, sent = WalStream.confirm, []
+
+    def set_names(names):
+        with psycopg.connect(shop.url, autocommit=True) as conn:
+            conn.execute(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'")
+            conn.execute("SELECT pg_reload_conf()")
+        matched = "SELECT DISTINCT sync_priority > 0 FROM pg_stat_replication"
+        wait_until(lambda: shop.run("SHOW synchronous_standby_names") == [(names,)], 30, "a reload")
+        wait_until(lambda: shop.run(matched) == [(names == "*",)], 30, "the senders reload")
+
+    def confirm_late(stream, lsn, reached):
+        set_names("*")
+        confirm(stream, lsn, reached)
+        sent.append(lsn)
+        wait_until(lambda: (lsn,) in shop.run(_CONFIRMED, False), 30, "the position arrives")
+        set_names("absent")
+
+    def purge():
+        retention.release(PurgeCheckpoint("", ""), reading.cursor, [])
+        retention.purge()
+
+    with closing(Shop(server.create_database(), TABLE)) as shop:
+        reading, retention = caught_up(shop), shop.retention()
+        retention.hold()
+        set_names("absent")
+        monkeypatch.setattr(WalStream, "confirm", confirm_late)
+        with psycopg.connect(shop.url) as earlier:
+            earlier.execute("SELECT pg_current_xact_id()")
+            purge()
+        before = reading.cursor.position.lsn
+        with closing(psycopg.connect(shop.url, autocommit=True)) as writer:
+            writer.execute(f"SET synchronous_commit = {level}")
+            writer.pgconn.send_query(b"INSERT INTO events VALUES ('p', 2, '{}', 'a', 2)")
+            waiting = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+            wait_until(lambda: shop.run(waiting), 30, "the commit waits")
+            assert keys(wait_until(reading.poll, 30, "the commit is read")) == [("p", 2)]
+            holder = retention._holder
+            wait_until(lambda: holder._reached >= reading.cursor.position.lsn, 30, "it is received")
+            purge()
+            purge()
+            assert (bool(shop.run(waiting)), sent) == (True, [before])
+            shop.run("SELECT pg_cancel_backend(%s)", writer.info.backend_pid)
+        wait_until(lambda: purge() or reading.cursor.position.lsn in sent, 30, "the slot goes on")
+
+
 def test_a_copy_follows_the_slot_on_its_connection_and_keeps_no_flush_position(database_url):
     with closing(Shop(database_url, TABLE)) as shop:
         reading, retention = caught_up(shop), shop.retention()
@@ -76,10 +127,10 @@ def test_a_copy_follows_the_slot_on_its_connection_and_keeps_no_flush_position(d
 )
 def test_the_names_that_may_match_a_sender(names, is_safe):
     class Server:
-        def execute(self, _):
-            return [(names,)]
+        def execute(self, query):
+            return [(names,)] if "current_setting" in str(query) else []
 
-    assert may_confirm(Server()) == is_safe
+    assert FlushLimit().allowed(Server(), 7) == (7 if is_safe else None)
 
 
 def test_a_successor_ends_the_senders_of_a_frozen_relay(database_url):
