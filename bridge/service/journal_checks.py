@@ -89,7 +89,7 @@ class JournalProbe:
 
 def standby_slots(config: Config, journal: str) -> Sequence[StandbySlot]:
     """Judge the database's standbys; raises BridgeError. It connects only for ordering `wal`."""
-    if config.journals[journal].ordering != "wal":
+    if config.journals[journal].effective_ordering != "wal":
         return ()
     with closing(open_health(config, journal)) as health:
         return health.standby_slots()

@@ -141,6 +141,8 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         wait_until(lambda: query("count(up == 1) == 4"), LIMIT_S, "all are scraped")
         with standby_of(postgres):
             wait_for_alerts("BridgeSwitchoverUnsafe", journal="orders")
+            [of_standbys] = [one for one in dashboard_queries() if "switchover_state" in one]
+            wait_until(lambda: query(of_standbys), LIMIT_S, of_standbys)
         stage.append(rows("a", 1, start=2))
         stage.append(rows("a", 1) + rows("b", 1, padding=_TOO_LARGE))
         long_transaction = stack.enter_context(stage.connect())  # the slot cannot pass it
@@ -157,7 +159,7 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         wait_for_alerts("BridgeProjectionStalled", "BridgeProjectionDeadLetters")
 
         numbers = iter(range(1, 1_000_000))
-        for expression in dashboard_queries():
+        for expression in (one for one in dashboard_queries() if one != of_standbys):
 
             def has_data(expression=expression):
                 stage.append(rows("c", 1, start=next(numbers)))  # a rate needs traffic
