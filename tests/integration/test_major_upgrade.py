@@ -209,7 +209,8 @@ def managed(tmp_path, private_postgres, kafka, app):
     database = f'DATABASE "{make_url(url).database}"'
     with psycopg.connect(url) as conn:
         conn.execute(
-            "CREATE ROLE shop LOGIN; CREATE ROLE admin LOGIN REPLICATION IN ROLE shop;"
+            "CREATE ROLE shop LOGIN;"
+            "CREATE ROLE admin LOGIN REPLICATION IN ROLE shop, pg_signal_backend;"
             'CREATE ROLE "a %s reader" LOGIN; CREATE ROLE relay LOGIN REPLICATION;'
             f"ALTER {database} OWNER TO shop;"
             f'GRANT CONNECT ON {database} TO "a %s reader" WITH GRANT OPTION'.encode()
@@ -237,10 +238,10 @@ def test_a_seal_of_messages_keeps_writers_out_until_the_last_one_is_lifted(manag
     assert (not_owner.code, "as shop" in not_owner.err) == (3, True), not_owner
     refusal = _refused(first, (*_SEAL, *_SUPERUSER), "cannot lock out the roles admin;")
     assert " ".join(_SEAL_MESSAGES[3:]) in " ".join(refusal.split())
-    with _emitting(url, 1):
-        _refused(first, _SEAL_MESSAGES, "role shop")
     with psycopg.connect(url):
         _refused(first, _SEAL_MESSAGES, "role admin")
+    with _emitting(url, 1):
+        _refused(first, _SEAL_MESSAGES, "role shop")
     _refused(first, _SEAL_MESSAGES, "events that no relay has published")
     assert first.sql(_GRANTS) == grants
     second.drain()

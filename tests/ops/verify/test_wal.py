@@ -116,5 +116,6 @@ def test_a_round_goes_on_if_the_slot_passes_its_cursor(
         reports = [rounds.round().report]
         logged.relay()
         reports.append(rounds.round().report)
-    assert [one.records for one in reports] == [2, 1]
+    # Without the WAL since the previous round, the entity's whole history is compared as well.
+    assert [one.records for one in reports] == [2 + 4, 1]
     assert not any(one.count(kind) for one in reports for kind in FindingKind if kind.is_difference)

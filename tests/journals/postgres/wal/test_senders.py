@@ -64,9 +64,8 @@ def test_a_setting_that_changes_during_an_advance_releases_no_commit(
         with psycopg.connect(shop.url, autocommit=True) as conn:
             conn.execute(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'")
             conn.execute("SELECT pg_reload_conf()")
-        matched = "SELECT DISTINCT sync_priority > 0 FROM pg_stat_replication"
+        # A new session has the value only after every process was signalled.
         wait_until(lambda: shop.run("SHOW synchronous_standby_names") == [(names,)], 30, "a reload")
-        wait_until(lambda: shop.run(matched) == [(names == "*",)], 30, "the senders reload")
 
     def confirm_late(stream, lsn, reached):
         set_names("*")
@@ -83,6 +82,7 @@ def test_a_setting_that_changes_during_an_advance_releases_no_commit(
         reading, retention = caught_up(shop), shop.retention()
         retention.hold()
         set_names("absent")
+        shop.run("CHECKPOINT")  # commits wait once the checkpointer has reloaded
         monkeypatch.setattr(WalStream, "confirm", confirm_late)
         with psycopg.connect(shop.url) as earlier:
             earlier.execute("SELECT pg_current_xact_id()")
@@ -91,7 +91,7 @@ def test_a_setting_that_changes_during_an_advance_releases_no_commit(
         with closing(psycopg.connect(shop.url, autocommit=True)) as writer:
             writer.execute(f"SET synchronous_commit = {level}")
             writer.pgconn.send_query(b"INSERT INTO events VALUES ('p', 2, '{}', 'a', 2)")
-            waiting = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+            waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
             wait_until(lambda: shop.run(waiting), 30, "the commit waits")
             assert keys(wait_until(reading.poll, 30, "the commit is read")) == [("p", 2)]
             holder = retention._holder
