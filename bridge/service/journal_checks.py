@@ -25,7 +25,7 @@ __all__ = [
     "LagMeter",
     "LossReader",
     "MeasuredLag",
-    "standby_slots",
+    "StandbyProbe",
 ]
 
 _REST_FACTOR = 50
@@ -87,12 +87,30 @@ class JournalProbe:
             health.close()
 
 
-def standby_slots(config: Config, journal: str) -> Sequence[StandbySlot]:
-    """Judge the database's standbys; raises BridgeError. It connects only for ordering `wal`."""
-    if config.journals[journal].effective_ordering != "wal":
-        return ()
-    with closing(open_health(config, journal)) as health:
+class StandbyProbe:
+    """Judges the database's standbys, over one persistent connection to the primary.
+
+    It connects only for ordering `wal`.
+    """
+
+    def __init__(self, config: Callable[[], Config], journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._health: JournalHealth | None = None
+
+    def measure(self) -> Sequence[StandbySlot]:
+        """Return the verdict on each standby; raises BridgeError."""
+        config = self._config()
+        if config.journals[self._journal].effective_ordering != "wal":
+            return ()
+        health = self._health = self._health or open_health(config, self._journal)
         return health.standby_slots()
+
+    def close(self) -> None:
+        """Drop the connection; the next one may reach another primary."""
+        health, self._health = self._health, None
+        if health is not None:
+            health.close()
 
 
 @dataclass(frozen=True, slots=True)

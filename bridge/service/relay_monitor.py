@@ -27,7 +27,7 @@ from bridge.service.journal_checks import (
     LagMeter,
     LossReader,
     MeasuredLag,
-    standby_slots,
+    StandbyProbe,
 )
 from bridge.service.metrics import gauge, health_gauges, new_registry
 from bridge.service.periodic import OVERDUE_S, PeriodicCheck, run_checks
@@ -90,11 +90,9 @@ class RelayMonitor:
         self._losses = PeriodicCheck(
             "for lost events", self._loss.measure, interval_s, close=self._loss.close
         )
+        standbys = StandbyProbe(lambda: process.config, self._journal)
         self._standbys = PeriodicCheck(
-            "the database's standbys",
-            lambda: standby_slots(process.config, self._journal),
-            interval_s,
-            OVERDUE_S,
+            "the database's standbys", standbys.measure, interval_s, OVERDUE_S, standbys.close
         )
 
     def checking(self) -> AbstractContextManager[None]:

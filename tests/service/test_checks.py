@@ -9,6 +9,7 @@ import pytest
 from bridge.config import Config
 from bridge.errors import UnavailableError
 from bridge.projections import MemoryStore, Projection
+from bridge.service import journal_checks
 from bridge.service.periodic import PeriodicCheck, run_checks
 from bridge.service.projection_monitor import STUCK_S, ProjectionMonitor
 from bridge.service.relay_monitor import RelayMonitor
@@ -19,6 +20,18 @@ _CONFIG = {
     "kafka": {"bootstrap_servers": "localhost:9092"},
     "journals": {"orders": {"url": "sqlite:///journal.db", "layout": "bridge"}},
 }
+
+
+def test_standbys_are_judged_over_one_connection_until_it_is_dropped(monkeypatch):
+    calls = []
+    health = SimpleNamespace(standby_slots=list, close=lambda: calls.append("close"))
+    monkeypatch.setattr(journal_checks, "open_health", lambda *_: calls.append("open") or health)
+    journal = {"url": "postgresql://localhost/shop", "layout": "bridge", "ordering": "wal"}
+    config = Config.model_validate(_CONFIG | {"journals": {"orders": journal}})
+    probe = journal_checks.StandbyProbe(lambda: config, "orders")
+    for step in (probe.measure, probe.measure, probe.close, probe.measure):
+        step()
+    assert calls == ["open", "close", "open"]
 
 
 def test_a_check_survives_failures_and_fails_for_a_silent_server():
