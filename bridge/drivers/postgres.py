@@ -2,7 +2,8 @@
 
 import re
 import time
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, TypeVar
 
 import psycopg
@@ -71,13 +72,16 @@ class Connection(psycopg.Connection[TupleRow]):
 
     Attributes:
         timeout_s: replaces `RESPONSE_TIMEOUT_S`.
+        waiting: encloses each exchange.
     """
 
     timeout_s: float | None = None
+    waiting: Callable[[], AbstractContextManager[None]] = nullcontext
 
     def wait(self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
         """Run one exchange with the server, as psycopg does for every statement."""
-        return super().wait(_limited(gen, self.pgconn, self.timeout_s), *args, **kwargs)
+        with self.waiting():
+            return super().wait(_limited(gen, self.pgconn, self.timeout_s), *args, **kwargs)
 
 
 class AsyncConnection(psycopg.AsyncConnection[TupleRow]):

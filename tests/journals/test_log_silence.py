@@ -24,7 +24,7 @@ def _short_limits(monkeypatch):
     monkeypatch.setattr(log_silence, "UNREADY_S", 0.1)
 
 
-def _is_replaced(url, subject_of, request_for_log):
+def _is_replaced(url, subject_of, request, awaited):
     url = make_url(url)
     with Forwarder(url.host, url.port) as way:
         plain = {"sslmode": "disable"} if "postgres" in url.drivername else {"ssl_disabled": "true"}
@@ -36,28 +36,44 @@ def _is_replaced(url, subject_of, request_for_log):
             assert keys(reading.poll()) == [("p", 1)]
             assert silent_log((APP, NAME)) is None
 
-            assert way.silence_open(request_for_log)
+            assert way.silence_open(request)
             subject.commit(("p", 2))
             with ThreadPoolExecutor() as pool:
                 polling = pool.submit(reading.poll)
                 error = wait_until(lambda: silent_log((APP, NAME)), 30, "the silence is reported")
-                assert "stopped sending its log" in error.what
+                assert f"stopped sending {awaited}" in error.what
                 assert silent_log((APP, "another")) is None
                 with pytest.raises(UnavailableError):
                     polling.result()
             reading.restart()
-            [silence] = log_silence._of_relays.values()
+            silence = log_silence._of_relays[(APP, NAME), 0, awaited]
             assert silence.limit_s == 6
             assert keys(reading.poll()) == [("p", 2)]
             assert (silence.limit_s, silent_log((APP, NAME))) == (3, None)
 
 
+def _wal(url):
+    return PostgresSubject(url, TABLE)
+
+
+def _binlog(url):
+    return MysqlSubject(url, ACTOR_TS_LOG)
+
+
 def test_a_silent_wal_sender(database_url):
-    _is_replaced(database_url, lambda url: PostgresSubject(url, TABLE), b"START_REPLICATION")
+    _is_replaced(database_url, _wal, b"START_REPLICATION", "its log")
 
 
 def test_a_silent_binlog_dump(logged_url):
-    _is_replaced(logged_url, lambda url: MysqlSubject(url, ACTOR_TS_LOG), b"heartbeat_period")
+    _is_replaced(logged_url, _binlog, b"heartbeat_period", "its log")
+
+
+def test_all_connections_to_postgres_go_silent(database_url):
+    _is_replaced(database_url, _wal, b"bridge relay", "responses")
+
+
+def test_all_connections_to_mysql_go_silent(logged_url):
+    _is_replaced(logged_url, _binlog, b"sql_big_selects", "responses")
 
 
 def test_a_reader_that_is_busy_elsewhere_is_not_silent(monkeypatch):

@@ -3,11 +3,16 @@
 A server is also silent while it searches a large file, or decodes a large transaction of other
 tables. So a relay's limit starts short, and doubles each time it runs out, until the reader has
 caught up. A command does not try again, and has the longest limit from the start.
+
+The reader's queries between two reads of the log have such a limit too: a proxy or a firewall
+usually silences all connections at once.
 """
 
 import math
 import time
-from typing import Final
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, Literal
 
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
@@ -19,7 +24,9 @@ FIRST_LIMIT_S = 20.0
 UNREADY_S = 5.0
 """After this much silence the relay is not ready."""
 
-_of_relays: Final[dict[tuple[tuple[str, str], int], "LogSilence"]] = {}
+_Awaited = Literal["its log", "responses"]
+
+_of_relays: Final[dict[tuple[tuple[str, str], int, _Awaited], "LogSilence"]] = {}
 """By app and journal, and shard. They outlive the readers, which are replaced after a failure."""
 
 
@@ -58,24 +65,37 @@ class LogSilence:
             self._limit_s = 2 * self.limit_s
         self.end()
 
+    @contextmanager
+    def waiting(self) -> Iterator[None]:
+        """Enclose one request and its response."""
+        self.begin()
+        try:
+            yield
+        except BaseException:
+            self.give_up()
+            raise
+        self.end()
+
     def caught_up(self) -> None:
         """Return to the first limit."""
         self._limit_s = self._first_limit_s
 
 
-def silence_of(relay: tuple[str, str], options: ReaderOptions) -> LogSilence:
+def silence_of(
+    relay: tuple[str, str], options: ReaderOptions, awaited: _Awaited = "its log"
+) -> LogSilence:
     """Return the object for a reader of (app, journal)."""
     if not options.writes_checkpoint:
         return LogSilence()
-    return _of_relays.setdefault((relay, options.shard.number), LogSilence(FIRST_LIMIT_S))
+    return _of_relays.setdefault((relay, options.shard.number, awaited), LogSilence(FIRST_LIMIT_S))
 
 
 def silent_log(relay: tuple[str, str]) -> UnavailableError | None:
     """Return an error while a shard of this process has waited for more than `UNREADY_S`."""
-    for (of, shard), silence in list(_of_relays.items()):
+    for (of, shard, awaited), silence in list(_of_relays.items()):
         if of == relay and silence.silent_s > UNREADY_S:
             return failures.outage(
-                f"journal {relay[1]}: the database has stopped sending its log to shard {shard}",
+                f"journal {relay[1]}: the database has stopped sending {awaited} to shard {shard}",
                 f"the relay replaces the connection after {silence.limit_s:g} s; check the "
                 "server's load, and proxies in between",
             )

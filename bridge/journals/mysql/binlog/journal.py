@@ -86,13 +86,15 @@ class BinlogJournal:
         self._state = MysqlState(target.relay, table.table)
         self._witness = Witness(self._state, shard=self._shard)
         self._silence = silence_of(target.relay, options)
+        self._query_silence = silence_of(target.relay, options, "responses")
         self._open: _Open | None = None
+        self._follows_log = False
         self._next_check_s = 0.0
         self._timeline: int | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
-        session = connect(self._url, f"journal {self._table.table}")
+        session = self._connect(cursor is not None and isinstance(cursor.position, BinlogPosition))
         try:
             require_primary(session)
             require_fit(session, self._table)
@@ -123,7 +125,7 @@ class BinlogJournal:
             case BackfillPosition():
                 return self._read_backfill(live, position)
             case BinlogPosition():
-                return self._read_log(live, position)
+                return self._read_log(live if self._follows_log else self._reopen(), position)
             case _:
                 raise wrong_ordering(self._table.table, position)
 
@@ -159,6 +161,25 @@ class BinlogJournal:
             self._open.log.close()
             self._open.session.close()
             self._open = None
+
+    def _connect(self, follows_log: bool) -> MysqlSession:
+        """Open a session that allows for the long queries of a backfill, or one that does not."""
+        self._follows_log = follows_log or not self._writes_checkpoint
+        silence = self._query_silence if follows_log else None
+        return connect(self._url, f"journal {self._table.table}", silence)
+
+    def _reopen(self) -> _Open:
+        """Replace the session of the backfill: mysqlclient cannot change its time limit."""
+        self.close()
+        session = self._connect(follows_log=True)
+        try:
+            require_primary(session, self._timeline)
+            require_same_log(session, self._reader, self._table.table)
+            self._open = self._prepare(session)
+        except BaseException:
+            session.close()
+            raise
+        return self._open
 
     def _prepare(self, session: MysqlSession) -> _Open:
         began = start_position(session, self._reader)
@@ -240,6 +261,7 @@ class BinlogJournal:
             raise
         if reached:
             self._silence.caught_up()
+            self._query_silence.caught_up()
         self._watch_settings(live.session)
         page = Page(rows, position, end, drained=reached, log=str(until if end.rows else end.taken))
         return numbered(page) if self._table.numbers_events else page

@@ -1,7 +1,8 @@
 """Connect to MySQL or MariaDB, and translate the drivers' errors."""
 
+import math
 from collections.abc import Container, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from functools import cached_property
 from importlib import import_module
 from typing import Any
@@ -15,6 +16,7 @@ from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
+from bridge.journals.shared.log_silence import LogSilence
 from bridge.redact import redact
 
 __all__ = [
@@ -58,9 +60,15 @@ class TooDeepError(OperatorError):
 
 
 class MysqlSession:
-    """One autocommit connection, used by one thread at a time; `doing` names its task in errors."""
+    """One autocommit connection, used by one thread at a time.
 
-    def __init__(self, journal_url: str, doing: str) -> None:
+    Args:
+        doing: names its task in errors.
+        silence: limits and reports the wait for each response, in place of the usual limit.
+    """
+
+    def __init__(self, journal_url: str, doing: str, silence: LogSilence | None = None) -> None:
+        self._waiting = silence.waiting if silence else nullcontext
         self._url = journal_url
         self._doing = doing
         url = _with_driver(sqlalchemy_url(journal_url, "the journal's URL"))
@@ -75,6 +83,8 @@ class MysqlSession:
                 code="extra-missing",
             ) from None
         options = {**connect_options(url), "charset": "utf8mb4", "autocommit": True}
+        if silence:
+            options.setdefault("read_timeout", math.ceil(silence.limit_s))
         with self._errors():
             self._connection = mysql.connect(self._driver, options)
         mark_reached(self._key)
@@ -172,20 +182,21 @@ class MysqlSession:
     def _errors(self) -> Iterator[None]:
         """Translate the driver's errors into those of `bridge.errors`."""
         try:
-            yield
+            with self._waiting():
+                yield
         except self._driver.Error as e:
             raise _error(e, self._doing, self._driver, reached=was_reached(self._key)) from None
 
 
-def connect(url: str, doing: str) -> MysqlSession:
+def connect(url: str, doing: str, silence: LogSilence | None = None) -> MysqlSession:
     """Open a session with the relay's settings.
 
     Args:
         url: ``mysql://`` and ``mariadb://`` use mysqlclient if it is installed, and else PyMySQL.
             ``mysql+pymysql://`` always uses PyMySQL.
-        doing: names the task in errors.
+        doing, silence: see `MysqlSession`.
     """
-    session = MysqlSession(current_url(url), doing)
+    session = MysqlSession(current_url(url), doing, silence)
     try:
         time_limit = "max_statement_time" if session.is_mariadb else "max_execution_time"
         for setting in (f"SET SESSION {time_limit} = 0", *_SETTINGS):

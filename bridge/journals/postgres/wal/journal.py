@@ -17,6 +17,7 @@ from bridge.core.model.numbering import numbered
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
+from bridge.drivers import postgres
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
@@ -73,6 +74,7 @@ class WalJournal(PostgresReader):
         super().__init__(target, options)
         self._renews = options.writes_checkpoint
         self._silence = silence_of(target.relay, options)
+        self._query_silence = silence_of(target.relay, options, "responses")
         self._session: _Session | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
@@ -220,6 +222,8 @@ class WalJournal(PostgresReader):
                 listed_by = session.numbering.listed_by
                 require_listed_columns(self.display_name, listed_by, self._table.layout)
             return []
+        if isinstance(conn := session.conn, postgres.Connection):  # no long query follows
+            conn.timeout_s, conn.waiting = self._query_silence.limit_s, self._query_silence.waiting
         session.at, session.copy = position, SlotCopy(now)
         if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys
             session.reader.begin(position, position.lsn)
@@ -257,6 +261,7 @@ class WalJournal(PostgresReader):
         session.at = end
         if reached:
             self._silence.caught_up()
+            self._query_silence.caught_up()
         page = Page(rows, position, end, drained=reached, log=str(log))
         return numbered(page) if self._table.numbers_events else page
 
