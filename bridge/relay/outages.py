@@ -27,6 +27,7 @@ _LOGIN_HINT: Final = (
     "either the credentials are being rotated, and this ends when url_file has the new ones; or "
     "the user or the password in that file is wrong: correct it"
 )
+_REVOKED_HINT: Final = "the user in url_file may have been dropped: the relay connects again"
 _OF_REVOKED_USER: Final[tuple[ErrorCode, ...]] = ("database-privilege", "database-error")
 """A session outlives its user, and then its statements fail with these."""
 
@@ -44,6 +45,7 @@ class OutageClassifier:
 
     def __init__(self, url: str = "", limit_ms: float = math.inf) -> None:
         self._url = url
+        self._retried: str | None = None
         self.limit_ms = limit_ms
 
     def as_outage(
@@ -62,7 +64,7 @@ class OutageClassifier:
     def _hint(self, code: ErrorCode) -> str | None:
         if code == "database-login" and isinstance(self._url, RenewableUrl):
             return _LOGIN_HINT
-        if code in _OF_REVOKED_USER:
-            before, self._url = self._url, current_url(self._url)
-            return None if self._url == before else "url_file has changed: connecting with its URL"
+        if code in _OF_REVOKED_USER and isinstance(self._url, RenewableUrl):
+            before, self._retried = self._retried, current_url(self._url)
+            return None if self._retried == before else _REVOKED_HINT
         return _HINTS.get(code)

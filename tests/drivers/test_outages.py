@@ -1,20 +1,26 @@
 """A standby server or an unknown name is a wrong URL only until a relay has committed a cursor."""
 
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
 
+from bridge.config import load_config
 from bridge.core.relay.settings import RelaySettings
 from bridge.drivers import failures
 from bridge.relay import factory, shard_factory
+from bridge.relay.process.gate import RelayGate
 from bridge.relay.process.instance import InstanceSettings
+from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.runtime import ThreadRuntime
 from tests.hostile.mysql import MYSQL_BRIDGE, MYSQL_BRIDGE_BINLOG
 from tests.hostile.targets import BRIDGE, BRIDGE_GAPS, BRIDGE_WAL, GENERIC
 from tests.integration.stage import Stage, rows
 from tests.integration.standby import primary_server, standby_of
 from tests.service.port import served
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.extended
 
@@ -94,6 +100,38 @@ def test_a_run_that_is_to_end_does_so_if_the_server_turns_read_only(
         assert _exit_code(stage.bridge, _CATCH_UP, "database-not-primary") == 4
     finally:
         mysql.run("SET GLOBAL read_only = OFF")
+
+
+@pytest.mark.usefixtures("impatient")
+def test_the_last_relay_outlasts_an_outage_in_which_it_takes_over(
+    mysql, mysql_url, kafka, app, tmp_path
+):
+    stage = Stage(tmp_path, mysql_url, kafka.bootstrap_servers, app, target=MYSQL_BRIDGE)
+    config = load_config(stage.bridge.config, {})
+    last = RelaySupervisor(config, "orders", lambda: config, ThreadRuntime())
+    gate = RelayGate(lambda: last.config, "orders", last.wake)
+
+    def create(config, owner):
+        return factory.assemble_relay(
+            config, "orders", until_caught_up=False, owner=owner, gate=gate
+        )
+
+    with stage.relay() as leader, gate.pauses.running(), ThreadPoolExecutor() as pool:
+        stage.wait_for(_append(stage, 1))
+        running = pool.submit(last.run, create, gate)
+        try:
+            wait_until(lambda: gate.stands_by and gate.verified, 60, "it stands by")
+            mysql.run("SET GLOBAL read_only = ON")
+            assert leader.terminate() == 0
+            wait_until(lambda: last.held or running.done(), 60, "its first shard gives up")
+            assert not running.done()
+            mysql.run("SET GLOBAL read_only = OFF")
+            stage.wait_for(_append(stage, 2))
+        finally:
+            mysql.run("SET GLOBAL read_only = OFF")
+            last.stop()
+        running.result()
+    stage.judge()
 
 
 def _append(stage, number):

@@ -26,7 +26,7 @@ def _is_outage(classifier, code, *, has_cursor=True):
         ("database-not-primary", True, True),
         ("database-host", True, True),
         ("database-login", False, True),
-        ("database-privilege", False, False),
+        ("database-privilege", False, True),
         ("database-unknown", False, False),
         ("journal-unfit", False, False),
     ],
@@ -37,6 +37,9 @@ def test_only_a_cursor_makes_a_refusal_an_outage(code, with_url, with_file):
         assert not _is_outage(OutageClassifier(url), code, has_cursor=False)
 
 
-def test_a_missing_privilege_is_retried_once_with_a_new_url():
-    classifier = OutageClassifier(_from_file("a", "b"))
-    assert [_is_outage(classifier, "database-privilege") for _ in range(2)] == [True, False]
+def test_a_missing_privilege_is_retried_once_for_each_url():
+    urls = iter("aabb")
+    source = SimpleNamespace(read=lambda: RenewableUrl.of(next(urls), source))
+    classifier = OutageClassifier(RenewableUrl.of("a", source))
+    found = [_is_outage(classifier, "database-privilege") for _ in range(4)]
+    assert found == [True, False, True, False]

@@ -240,6 +240,14 @@ class RelayGate(PauseGate):
             return True
         return error.code in _REFUSALS and has_others()
 
+    def is_alone(self) -> bool:
+        """Return whether no other relay is in the group; True if that is unknown."""
+        try:
+            members = self._kept_clients()[1].members() or ()
+        except BridgeError:
+            return True
+        return all(member.owner == self._owner for member in members)
+
     def problem_in_pause(self) -> BridgeError | None:
         """Return why this relay could not go on after the pause, if anything is known.
 

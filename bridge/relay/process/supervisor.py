@@ -10,7 +10,14 @@ from bridge.config.problems import UrlFileError
 from bridge.core.model.backoff import Backoff
 from bridge.drivers.failures import mark_reached
 from bridge.envelope.pause_codec import Pause
-from bridge.errors import BridgeError, ConfigError, OperatorError, PausedError, needs_operator
+from bridge.errors import (
+    BridgeError,
+    ConfigError,
+    OperatorError,
+    PausedError,
+    UnavailableError,
+    needs_operator,
+)
 from bridge.kafka.admin.cut_off_brokers import BrokerSurvey, ClusterView
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.deadline import restore_waits, shorten_waits
@@ -240,8 +247,12 @@ class RelaySupervisor:
         is_own_start = self._has_restarted and error.code in KAFKA_OUTAGES
         if settings.on_fatal == "hold" or is_own_start:
             return False
-        if gate is None or gate.refusal is None:
+        if gate is None:
             return True
+        if gate.refusal is None:
+            # Its shards are new after a takeover, but it has worked, and nobody could replace it.
+            is_outage = isinstance(error, UnavailableError) and error.code.startswith("database-")
+            return not (is_outage and gate.verified and gate.is_alone())
         # A command has changed the cursors under this relay, or another relay is about to.
         awaits_reanchor = settings.on_database_change == "reanchor" and error.code in (
             "database-changed",
