@@ -288,5 +288,5 @@ def reanchor(
         confirm(yes=yes)
         reanchorer.run()
         if (found := seal_of(state.config, name)) is not None and found.lift():
-            click.echo("unsealed: the journal accepts new events")
+            click.echo("unsealed: the journal accepts new events; seal it again before any upgrade")
         click.echo("done")

@@ -16,10 +16,11 @@ _REFUSALS: Final[Mapping[Refusal, frozenset[int]]] = {
     "database-login": frozenset({1045, 1130, 1251, 1524, 1698, 1820, 1862, 2059, 2061, 3118, 4151}),
     "database-unknown": frozenset({1049}),
     # 1401 is MySQL's response to XA RECOVER without the privilege.
-    "database-privilege": frozenset({1142, 1143, 1227, 1370, 1401, 1419}),
+    "database-privilege": frozenset({1142, 1143, 1227, 1370, 1401}),
     "database-tls": frozenset({3159}),  # require_secure_transport
 }
 _DATABASE_DENIED: Final = 1044
+_UNTRUSTED_CREATOR: Final = 1419
 _TLS_ERROR: Final = 2026
 _BROKEN: Final = re.compile(r"eof|reset|broken pipe|timed out|SYSCALL|lib\(0\)", re.IGNORECASE)
 _CLIENT_ERRORS: Final = range(2000, 3000)
@@ -99,6 +100,12 @@ def connection_error(error: Exception, what: str, *, reached: bool) -> BridgeErr
         reached: see :func:`bridge.drivers.failures.network_error`.
     """
     number = error.args[0] if error.args else None
+    if number == _UNTRUSTED_CREATOR:
+        hint = (
+            "set log_bin_trust_function_creators = ON (on a managed service: in its parameter "
+            "group or flags), or run `bridge init` as a user with SUPER"
+        )
+        return refused("database-privilege", what, hint)
     for code, numbers in _REFUSALS.items():
         if number in numbers:
             return refused(code, what)

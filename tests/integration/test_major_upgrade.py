@@ -56,6 +56,15 @@ def _refused(stage, command, words):
     return ended.err
 
 
+def _require_named_as_sealed(stage, *command):
+    ended = stage.bridge.end_of_call(*command)
+    printed = ended.out + ended.err
+    assert ended.code != 0, ended
+    assert "sealed for an upgrade" in printed, ended
+    assert "run `pg_upgrade` first" in printed, ended
+    assert "restored" not in printed, ended
+
+
 def _as(role, url):
     return make_url(url).set(username=role).render_as_string(hide_password=False)
 
@@ -154,7 +163,10 @@ def test_a_seal_needs_every_event_published_and_can_be_called_off(stage):
         stage.bridge.call(*_SEAL)
         stage.bridge.call(*_SEAL)
         _refused(stage, _REANCHOR, "run `bridge init`")
+        _require_named_as_sealed(stage, "check", "--connect")
+        _require_named_as_sealed(stage, "status")
         stage.bridge.call("init")
+        _require_named_as_sealed(stage, "check", "--connect")
         assert "unsealed" in stage.bridge.call(*_REANCHOR)
         stage.write("a", 3, delete=True)
         stage.bridge.call("resume")

@@ -89,11 +89,13 @@ class RetainedLog:
         left: how much it may grow before the server drops WAL that relays need; None if it grows
             until the disk is full.
         problem: why relays cannot resume from it; None if they can.
+        hint: what to do about that.
     """
 
     bytes: int
     left: int | None
     problem: str | None
+    hint: str = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
 
 
 @dataclass(frozen=True, slots=True)

@@ -73,7 +73,10 @@ def check_journal(name: str, layout: Layout, wrong: Iterable[str] | None) -> Ite
         wrong: the `differences` of its columns; None if the table does not exist.
     """
     if wrong is None and not layout.is_own:
-        yield error(f"table {name} does not exist", "let the application create it first")
+        yield error(
+            f"table {name} does not exist",
+            "let the application create it first, or grant the user SELECT on it",
+        )
     for problem in wrong or ():
         yield error(
             f"{name} does not fit its layout: {problem}",

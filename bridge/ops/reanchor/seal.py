@@ -66,8 +66,8 @@ def _end_without_events(config: Config, journal: str, cursor: Cursor) -> Positio
             if any(shard.owns(row.persistence_id) for row in page.rows):
                 raise OperatorError(
                     f"journal {journal} has events that no relay has published",
-                    "stop the writers, and let the relays catch up or run `bridge relay "
-                    "--until-caught-up`; then run this again",
+                    "stop the writers, end a pause with `bridge resume`, and let the relays catch "
+                    "up or run `bridge relay --until-caught-up`; then run this again",
                     code="command-refused",
                 )
             if page.drained and not isinstance(position, BackfillPosition):

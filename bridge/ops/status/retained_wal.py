@@ -23,8 +23,7 @@ def retained_wal_problems(
         max_bytes: the configured ``kept_log_max_bytes``.
     """
     if kept.problem is not None:
-        hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
-        yield f"journal {journal}: {kept.problem}", hint
+        yield f"journal {journal}: {kept.problem}", kept.hint
     elif kept.left is not None and kept.bytes > _WARN_FRACTION * (kept.bytes + kept.left):
         yield (
             f"journal {journal}: the server retains {_size(kept.bytes)} of WAL for the relays, "

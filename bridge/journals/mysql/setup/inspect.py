@@ -36,6 +36,7 @@ from bridge.journals.shared.required_columns import check_journal
 __all__ = ["check_primary", "inspect", "preconditions", "require_fit"]
 
 _INIT = "run `bridge init`"
+_MISSING = f"{_INIT}. The server hides a table from a user without privileges: add --relay-role"
 
 
 def inspect(session: MysqlSession, table: MysqlTable) -> Inspection:
@@ -74,9 +75,9 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     if table.reader is None:
         yield from _check_process_privilege(session)
     elif engine_of(session, BEFORE_TABLE) is None:
-        yield error(f"table {BEFORE_TABLE} does not exist", _INIT)
+        yield error(f"table {BEFORE_TABLE} does not exist", _MISSING)
     if engine_of(session, STATE_TABLE) is None:
-        yield error(f"table {STATE_TABLE} does not exist", _INIT)
+        yield error(f"table {STATE_TABLE} does not exist", _MISSING)
     if table.layout.is_own or columns(session, table.table):
         yield from _check_table(session, table.table, table.layout.persistence_id[0])
     yield from _check_columns(session, table)
@@ -87,7 +88,7 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
             yield error(f"{table.read_table}: {problem}", "fix the table")
         for name in (PURGED_TABLE, *([TAGS_TABLE] if table.layout.tag_table else [])):
             if engine_of(session, name) is None:
-                yield error(f"table {name} does not exist", _INIT)
+                yield error(f"table {name} does not exist", _MISSING)
         triggers = Triggers(session, table)
         yield from check_keys(session, table, triggers)
         yield from triggers.findings()
@@ -116,7 +117,7 @@ def _check_not_replica(session: MysqlSession) -> Iterator[Finding]:
 def _check_table(session: MysqlSession, name: str, id_column: str) -> Iterator[Finding]:
     engine = engine_of(session, name)
     if engine is None:
-        yield error(f"table {name} does not exist", _INIT)
+        yield error(f"table {name} does not exist", _MISSING)
         return
     if engine != "InnoDB":
         yield error(f"table {name} is in {engine}, which has no transactions", "move it to InnoDB")

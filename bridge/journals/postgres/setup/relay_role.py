@@ -37,15 +37,18 @@ def check_relay_role(
         return [*needs, *_check_standbys_for_anyone(conn, standbys)]
     can_log_in, replicates, may_connect = found
     journal = catalog.relation(conn, table.schema, table.table)
+    oid = journal.oid if journal else 0
     with conn.transaction(force_rollback=True):
         if refusal(conn, compose(_FILE, "become", role=sql.Identifier(role))) is None:
             findings = [*check_needs(conn, table, role), *check_durability(conn, standbys, role)]
             if can_log_in:  # members do not inherit REPLICATION and BYPASSRLS
                 findings += check_replication(conn, role) if table.reader else ()
-                findings += _check_rows(conn, table, journal.oid, role) if journal else ()
+                findings += _check_rows(conn, table, role, "hides_rows", [oid])
         else:
             findings = list(check_grants(conn, table, role))
             findings += _check_standbys_for_anyone(conn, standbys)
+            if can_log_in:
+                findings += _check_rows(conn, table, role, "would_hide_rows", [oid, role])
             if table.reader and can_log_in and not replicates:
                 what = f"role {role} lacks REPLICATION, unless a role of the provider allows it"
                 findings.append(warning(what, REPLICATION_HINT))
@@ -62,8 +65,10 @@ def _check_standbys_for_anyone(conn: Connection, standbys: StandbyCount) -> Iter
         yield from check_wal_functions(conn, "standbys")
 
 
-def _check_rows(conn: Connection, table: JournalTable, oid: int, role: str) -> Iterator[Finding]:
-    if conn.execute(load(_FILE)["hides_rows"].encode(), [oid]).fetchone() == (True,):
+def _check_rows(
+    conn: Connection, table: JournalTable, role: str, query: str, params: list[object]
+) -> Iterator[Finding]:
+    if conn.execute(load(_FILE)[query].encode(), params).fetchone() == (True,):
         yield error(
             f"row level security on {table.display_name} filters what role {role} sees",
             "give the role BYPASSRLS, or a relay role that owns the table",

@@ -17,6 +17,9 @@ __all__ = ["check_durability", "check_grants", "check_needs", "check_trigger_nee
 
 _FILE = "trials"
 
+_CONNECTIONS: Final = 10
+"""For one shard, the purge and the checks of the service port, with room for a reconnect."""
+
 _ALWAYS: Final = (
     "pg_attrdef pg_attribute pg_backend_pid pg_class pg_collation pg_control_system "
     "pg_current_snapshot pg_get_expr pg_get_userbyid pg_has_role pg_index pg_inherits "
@@ -62,6 +65,7 @@ def check_needs(conn: Connection, table: JournalTable, role: str) -> Iterator[Fi
         for name in needs:
             if why := refusal(conn, _trial(name)):
                 yield _refused(needs, name, role, why)
+    yield from _check_connection_limit(conn, role)
     if table.reader is not None:
         yield from check_wal_functions(conn, "wal")
         if conn.execute(load(_FILE)["may_create_temporary"].encode()).fetchone() != (True,):
@@ -83,6 +87,7 @@ def check_grants(conn: Connection, table: JournalTable, role: str) -> Iterator[F
         why = refusal(conn, _trial(name)) if may_try else None
         if why or not is_granted:
             yield _refused(needs, name, role, why or "permission denied")
+    yield from _check_connection_limit(conn, role)
     if table.reader is not None:
         yield from check_wal_functions(conn, "wal")
 
@@ -111,6 +116,15 @@ def check_durability(conn: Connection, standbys: StandbyCount, role: str) -> Ite
         [(*_, hidden, names)] = found
         waits = hidden and (standbys != "synchronous" or names)
         yield error(what, hint, code="database-privilege") if waits else warning(what, hint)
+
+
+def _check_connection_limit(conn: Connection, role: str) -> Iterator[Finding]:
+    match attempt(conn, load(_FILE)["connection_limit"], [role]):
+        case [(limit,)] if limit < _CONNECTIONS:
+            yield warning(
+                f"role {role} may open only {limit} connections; a relay may need {_CONNECTIONS}",
+                "allow that many for each relay: ALTER ROLE with CONNECTION LIMIT",
+            )
 
 
 def _trial(name: str) -> str:

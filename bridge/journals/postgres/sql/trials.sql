@@ -100,6 +100,15 @@ SELECT pg_replication_slot_advance('bridge privilege check', '0/1')
 -- name: hides_rows
 SELECT row_security_active(%s::oid)
 
+-- name: would_hide_rows
+-- The same for a role that the current one cannot become.
+SELECT relrowsecurity AND NOT (rolbypassrls OR rolsuper)
+       AND (relforcerowsecurity OR NOT pg_has_role(r.oid, relowner, 'USAGE'))
+FROM pg_catalog.pg_class AS c, pg_catalog.pg_roles AS r WHERE c.oid = %s::oid AND rolname = %s
+
+-- name: connection_limit
+SELECT rolconnlimit FROM pg_catalog.pg_roles WHERE rolname = %s AND rolconnlimit >= 0 AND NOT rolsuper
+
 -- name: may_create_temporary
 SELECT has_database_privilege(current_database(), 'TEMPORARY')
 
@@ -115,4 +124,6 @@ SELECT current_setting('wal_level'),
        pg_size_bytes(nullif(current_setting('max_slot_wal_keep_size'), '-1')),
        current_setting('max_replication_slots')::int
          - (SELECT count(*) FROM pg_catalog.pg_replication_slots),
-       nullif(current_setting('idle_replication_slot_timeout', true), '0')
+       nullif(current_setting('idle_replication_slot_timeout', true), '0'),
+       current_setting('max_replication_slots')::int,
+       current_setting('max_wal_senders')::int

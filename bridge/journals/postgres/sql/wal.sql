@@ -27,7 +27,11 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
        coalesce(extract(epoch FROM current_setting('idle_replication_slot_timeout', true)::interval),
                 0)::float8 AS idle_limit_s,
        (to_jsonb(slot) ->> 'failover')::boolean AS failover,
-       slot.active
+       slot.active,
+       CASE WHEN slot.slot_name IS NULL
+            THEN EXISTS (SELECT FROM {state}
+                         WHERE app = {app} AND journal = {journal} AND key = 'sealed' AND value <> '')
+            ELSE false END AS is_sealed
 FROM (SELECT) AS always
 LEFT JOIN pg_catalog.pg_replication_slots AS slot
   ON slot.slot_name = {slot} AND slot.database = pg_catalog.current_database()

@@ -13,13 +13,26 @@ from bridge.journals.postgres.db.timelines import REPLICATION_HINT
 from bridge.journals.postgres.db.wal_functions import LOGICAL_HINT
 from bridge.journals.postgres.wal.member_watch import check_renamed
 from bridge.journals.postgres.wal.publication_watch import tables_of
-from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
+from bridge.journals.postgres.wal.slot import (
+    SEALED_HINT,
+    SEALED_KEY,
+    WalNames,
+    damage,
+    read_state,
+    recorded,
+    remedy,
+    slot_name,
+    slot_status,
+)
 from bridge.journals.shared.messages import SAMPLED_ENTITIES
 
 __all__ = ["check_log", "check_publisher", "check_replication", "check_server"]
 
 LOW_BYTES = 1_073_741_824
 """With less retained WAL than this, a short outage of relays or brokers can lose the slot."""
+
+_NEEDED = 2
+"""Slots, and WAL senders, for a relay with one shard."""
 
 _SPARE_SLOTS = 2
 """Temporary copies of the slot: one for a shard's relay, one for an operator's command."""
@@ -46,9 +59,11 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         yield error(
             f"no replication slot was created for {table.display_name}", "run `bridge init`"
         )
-    elif (why := damage(slot, slot_status(conn, names))) is not None:
-        hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
-        yield error(f"{table.display_name}: {why}", hint)
+    elif (why := damage(slot, now := slot_status(conn, names))) is not None:
+        yield error(f"{table.display_name}: {why}", remedy(now))
+    elif read_state(conn, names, SEALED_KEY):  # the re-anchor that ends it must be able to read
+        what = f"{table.display_name} is sealed for an upgrade, and refuses new events"
+        yield Finding("error", what, SEALED_HINT, stops_relay=False)
     else:
         yield from _check_failover(conn, names)
         if table.numbers_events:
@@ -106,14 +121,27 @@ def check_publisher(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 
 def check_server(conn: Connection) -> Iterator[Finding]:
     """Check the settings, and the current role's privileges."""
-    [(level, keep, free, idle_limit)] = conn.execute(load("trials")["wal_settings"].encode())
+    settings = conn.execute(load("trials")["wal_settings"].encode())
+    [(level, keep, free, idle_limit, slots, senders)] = settings
     if level != "logical":
         yield error(
             f"the server has wal_level={level}, ordering wal needs logical",
             LOGICAL_HINT,
         )
     yield from check_replication(conn, conn.info.user)
-    if free < _SPARE_SLOTS:
+    if slots < _NEEDED:
+        yield error(
+            f"max_replication_slots is {slots}: the journal needs one, and each reader another",
+            "raise max_replication_slots, and max_wal_senders with it",
+            code="database-settings",
+        )
+    elif senders < _NEEDED:
+        yield warning(
+            f"max_wal_senders is {senders}: a relay takes one for each shard and one that keeps "
+            "the slot active, and each command that queries the journal takes another",
+            "raise max_wal_senders",
+        )
+    elif free < _SPARE_SLOTS:
         yield warning(
             f"{free} of max_replication_slots are free; each shard's relay and each command that "
             "queries the journal takes one",

@@ -8,7 +8,7 @@ from bridge.drivers.renewable_url import current_url
 from bridge.journals.ports.health import Lag, RetainedLog, StandbySlot
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.wal.backlog import pending_rows
-from bridge.journals.postgres.wal.slot import damage, require_slot, slot_status
+from bridge.journals.postgres.wal.slot import damage, remedy, require_slot, slot_status
 from bridge.journals.postgres.wal.standby_copies import (
     copies_on_hosts,
     followers_of,
@@ -46,7 +46,7 @@ class PostgresWalHealth(PostgresHealth):
         with self._session() as conn:
             names, slot = require_slot(conn, self._table)
             now = slot_status(conn, names)
-        return RetainedLog(now.retained or 0, now.left, damage(slot, now))
+        return RetainedLog(now.retained or 0, now.left, damage(slot, now), remedy(now))
 
     def standby_slots(self) -> Sequence[StandbySlot]:
         with self._session() as conn:

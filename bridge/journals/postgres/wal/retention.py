@@ -102,7 +102,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
                 end_holder(self._connected(), names.slot)
             now = self._when_free()
         self._takes_over = False
-        if not (now.active or _is_backlog(now)):
+        if not (now.active or _is_backlog(now)) and self._has_spare_sender():
             self._holder = SlotHolder(self._url, f"{self._label} slot", names.slot)
 
     def is_urgent(self) -> bool:
@@ -180,6 +180,10 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
             if not (now := self._query_slot()[1]).active:
                 break
         return now
+
+    def _has_spare_sender(self) -> bool:
+        with self._errors():
+            return self._connected().execute("SHOW max_wal_senders").fetchone() != ("1",)
 
     def _allowed(self, lsn: int) -> int | None:
         with self._errors():

@@ -28,6 +28,7 @@ from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.wal.lockout import Lockout
 from bridge.journals.postgres.wal.publication_watch import write_state
 from bridge.journals.postgres.wal.slot import (
+    SEALED_KEY,
     WalNames,
     damage,
     read_state,
@@ -40,7 +41,6 @@ from bridge.journals.shared.lock_retry import LockRetry, random_pause
 
 __all__ = ["WalSeal"]
 
-_KEY = "sealed"
 _LABEL = "bridge install"
 
 _Conn = Connection[TupleRow]
@@ -127,7 +127,7 @@ class WalSeal:
                 for cursor in cursors:  # so that the usual refusals fail no writer
                     end_of(cursor)
                 guard.check()
-                write_state(conn, names, _KEY, "")
+                write_state(conn, names, SEALED_KEY, "")
                 try:
                     guard.apply()
                     numbers = {_fingerprint(one): last_number(end_of(one)) for one in cursors}
@@ -135,7 +135,7 @@ class WalSeal:
                     guard.lift()
                     raise
                 record = _Record(require_slot(conn, self._table)[1].began, numbers, [*accepted])
-                write_state(conn, names, _KEY, json.dumps(asdict(record)))
+                write_state(conn, names, SEALED_KEY, json.dumps(asdict(record)))
             drop_slot(conn, names)
 
     def new_positions(self, cursors: Sequence[Cursor]) -> Mapping[int, Position] | None:
@@ -170,7 +170,7 @@ class WalSeal:
         with self._connection() as (conn, names):
             was_sealed = self._guard(conn, names, ()).lift()
             if _record(conn, names) is not None:
-                write_state(conn, names, _KEY, "")
+                write_state(conn, names, SEALED_KEY, "")
             return was_sealed
 
     def _guard(
@@ -191,7 +191,7 @@ class WalSeal:
 
 
 def _record(conn: _Conn, names: WalNames) -> _Record | None:
-    text = read_state(conn, names, _KEY)
+    text = read_state(conn, names, SEALED_KEY)
     return _Record(**json.loads(text)) if text else None
 
 

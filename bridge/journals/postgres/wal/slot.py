@@ -24,6 +24,8 @@ from bridge.layouts import BRIDGE_COLUMNS
 from bridge.layouts.references import SCHEMA, TABLE
 
 __all__ = [
+    "SEALED_HINT",
+    "SEALED_KEY",
     "Slot",
     "SlotStatus",
     "WalNames",
@@ -33,6 +35,7 @@ __all__ = [
     "read_columns",
     "read_state",
     "recorded",
+    "remedy",
     "require_retained",
     "require_slot",
     "require_undamaged",
@@ -44,6 +47,11 @@ _FILE = "wal"
 _RECREATE = (
     "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
     "publishes the events written meanwhile"
+)
+SEALED_KEY = "sealed"
+SEALED_HINT = (
+    "run `pg_upgrade` first. On the new server run `bridge init` and `bridge cursors reanchor "
+    "--same-history`, which ends the seal; on the old one they call the upgrade off"
 )
 _OTHER_NUMBERING = "its slot is for another `sequence_nr`: run `bridge uninstall` and `bridge init`"
 
@@ -89,6 +97,7 @@ class SlotStatus:
         idle_limit_s: `idle_replication_slot_timeout`; 0 for none.
         failover: whether standbys may synchronize the slot; None before PostgreSQL 17.
         active: a client is using it.
+        is_sealed: `bridge cursors seal` has dropped it.
     """
 
     flushed: int
@@ -103,6 +112,7 @@ class SlotStatus:
     idle_limit_s: float
     failover: bool | None
     active: bool | None
+    is_sealed: bool = False
 
 
 class WalNames:
@@ -227,6 +237,8 @@ def keep_alive(conn: Connection[Any], names: WalNames) -> None:
 
 def damage(slot: Slot, now: SlotStatus) -> str | None:
     """Return why the slot cannot deliver all rows written since its creation; None if it can."""
+    if now.is_sealed:
+        return "it is sealed for an upgrade, and so has no replication slot"
     if now.kept is None:
         return (
             f"its replication slot {slot.name} is gone: it was dropped, or this server has "
@@ -249,10 +261,15 @@ def damage(slot: Slot, now: SlotStatus) -> str | None:
     return now.lost and f"rows may have got past the write-ahead log: {now.lost}"
 
 
+def remedy(now: SlotStatus) -> str:
+    """Return the hint for a slot's `damage`."""
+    return SEALED_HINT if now.is_sealed else _RECREATE
+
+
 def require_undamaged(display_name: str, slot: Slot, now: SlotStatus) -> None:
     """Raise `OperatorError` if `damage` finds a problem."""
     if (why := damage(slot, now)) is not None:
-        raise OperatorError(f"journal {display_name}: {why}", _RECREATE, code="log-lost")
+        raise OperatorError(f"journal {display_name}: {why}", remedy(now), code="log-lost")
 
 
 def require_retained(display_name: str, slot: Slot, now: SlotStatus, position: Position) -> None:

@@ -9,7 +9,7 @@ from importlib.resources import files
 import psycopg
 import pytest
 
-from bridge.errors import SetupError
+from bridge.errors import SetupError, UnavailableError
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
@@ -131,6 +131,25 @@ def test_init_refuses_a_role_that_could_read_nothing(database, change, message) 
     with pytest.raises(SetupError, match=message):
         database.installer("postgres").install(database.relay)
     assert database.is_untouched()
+
+
+def test_row_security_is_found_for_a_role_that_init_cannot_become(database) -> None:
+    database.run("ALTER TABLE events ENABLE ROW LEVEL SECURITY")
+    with pytest.raises(SetupError, match="row level security"):
+        database.installer(database.owner).install(database.relay)
+    assert database.is_untouched()
+    database.run(f"ALTER ROLE {database.relay} BYPASSRLS")
+    database.installer(database.owner).install(database.relay)
+
+
+def test_a_low_connection_limit_is_named(database) -> None:
+    database.installer(database.owner).install(database.relay)
+    database.run(f"ALTER ROLE {database.relay} CONNECTION LIMIT 2")
+    found = database.installer(database.relay).inspect()
+    assert any("only 2 connections" in one.what for one in found.warnings)
+    database.run(f"ALTER ROLE {database.relay} CONNECTION LIMIT 0")
+    with pytest.raises(UnavailableError, match="a limit on connections is reached"):
+        database.installer(database.relay).inspect()
 
 
 def test_init_installs_no_trigger_that_would_fail_writes(database) -> None:

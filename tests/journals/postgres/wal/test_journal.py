@@ -395,6 +395,22 @@ def test_a_slot_whose_wal_was_removed_is_lost(private_postgres: PostgresFactory)
     shop.close()
 
 
+@pytest.mark.extended
+def test_the_only_wal_sender_is_left_to_the_reader(private_postgres: PostgresFactory) -> None:
+    with closing(Shop(private_postgres({"max_wal_senders": "1"}).create_database(), TABLE)) as shop:
+        shop.retention().hold()
+        caught_up(shop)
+        warnings = shop.installer().inspect().warnings
+        assert any("max_wal_senders is 1" in one.what for one in warnings)
+
+
+@pytest.mark.extended
+def test_init_refuses_a_server_with_one_slot(private_postgres: PostgresFactory) -> None:
+    url = private_postgres({"max_replication_slots": "1"}).create_database()
+    with pytest.raises(SetupError, match="max_replication_slots is 1"):
+        Shop(url, TABLE)
+
+
 def test_the_recent_keys_are_loaded_without_holding_their_rows(shop: Shop) -> None:
     reading = Reading(shop, PageLimits(max_rows=5_000, max_bytes=8_000_000))
     reading.poll()
