@@ -2,10 +2,10 @@
 -- catalog_xmin of its slots, which the primary shows as that of the standby's physical slot.
 
 -- name: waiting
--- Needs version 17. The report comes only every 10 s, so a new standby is assumed to wait.
+-- Needs version 17. Without pg_monitor, the last value is NULL.
 SELECT physical.active_pid,
-       coalesce(age(physical.catalog_xmin) < age(slot.catalog_xmin)
-                OR sender.backend_start > now() - interval '30 s', false)
+       coalesce(age(physical.catalog_xmin) < age(slot.catalog_xmin), false),
+       extract(epoch FROM now() - sender.backend_start)::float8
 FROM pg_catalog.pg_replication_slots AS physical
 JOIN pg_catalog.pg_stat_replication AS sender ON sender.pid = physical.active_pid,
      pg_catalog.pg_replication_slots AS slot

@@ -21,6 +21,11 @@ __all__ = ["StandbyWait", "log_running_transactions"]
 LIMIT_S = 120.0
 """How long a standby's wait is urgent. A long transaction can hold the slot back for hours."""
 
+_NEW_S = 30.0
+"""How long a new standby is assumed to wait. It reports only every 10 s, and a former primary's
+old slots can hide its copy. If the role cannot see a connection's age, it counts from now.
+"""
+
 _FILE = "standbys"
 _FAILOVER_SLOTS = 170_000
 
@@ -33,6 +38,7 @@ class StandbyWait:
     """
 
     def __init__(self) -> None:
+        self._began: dict[int, float] = {}
         self._since: dict[int, float] = {}
         self.is_urgent = False
 
@@ -40,10 +46,13 @@ class StandbyWait:
         """Return whether a standby may be waiting, and began to within `LIMIT_S`."""
         if conn.info.server_version < _FAILOVER_SLOTS:
             return False
-        senders = dict(conn.execute(load(_FILE)["waiting"], [slot]).fetchall())
+        senders = conn.execute(load(_FILE)["waiting"], [slot]).fetchall()
         now = time.monotonic()
-        waiting = {pid: now for pid, waits in senders.items() if waits}
-        self._since = waiting | {pid: at for pid, at in self._since.items() if pid in senders}
+        self._began = began = {
+            pid: self._began.get(pid, now - (age_s or 0.0)) for pid, _, age_s in senders
+        }
+        waiting = {pid: now for pid, waits, _ in senders if waits or now < began[pid] + _NEW_S}
+        self._since = waiting | {pid: at for pid, at in self._since.items() if pid in began}
         self.is_urgent = any(now < self._since[pid] + LIMIT_S for pid in waiting)
         return self.is_urgent
 
