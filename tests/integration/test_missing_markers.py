@@ -56,6 +56,7 @@ def omit_marker(stage, three_brokers, monkeypatch):
 
         def commit_without_leader(publisher):
             if stage.reader.log_length(stage.topic(), 1) >= length + 100:
+                patched.setattr(BulkPublisher, "_commit", commit)  # for the stop's last witness
                 three_brokers.kill(_STRUCK)
                 wait_until(lambda: others.leaders().get((topic, 0)) == -1, 60, "no leader")
                 relay.stop()
