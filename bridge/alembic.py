@@ -19,6 +19,8 @@ _TABLES: Final = frozenset(
         "bridge_events",
         "bridge_keys",
         "bridge_outbox",
+        "bridge_projection_flushed",
+        "bridge_projection_tables",
         "bridge_purged",
         "bridge_state",
         "bridge_tags",
