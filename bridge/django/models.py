@@ -12,7 +12,7 @@ from django.db import connections, models
 from django.db.models.expressions import RawSQL
 
 from bridge.django.fields import BytesField, JsonField, NameField, TagsField
-from bridge.django.table_names import FROM_START, count_rows
+from bridge.django.table_names import CONTENTS, FROM_START, count_rows, filled_tables
 
 __all__ = [
     "Journal",
@@ -146,10 +146,14 @@ class ProjectionSkippedEvent(_RecordRow):
 class _TableQuerySet(models.QuerySet["ProjectionTable"]):
     def iterator(self, *arguments: Any, **options: Any) -> Iterator["ProjectionTable"]:
         """Serve `dumpdata` with the tables' sizes. A size that a load has not reached is kept."""
+        connection = connections[self.db]
         for row in list(super().iterator(*arguments, **options)):
             if row.expected_rows is None and row.table_name != FROM_START:
-                row.expected_rows = count_rows(connections[self.db], row.table_name)
+                row.expected_rows = count_rows(connection, row.table_name)
             yield row
+        if ProjectionOffset.objects.using(self.db).exists():
+            for table in (FROM_START, *filled_tables(connection)):
+                yield self.model(projection=CONTENTS, table_name=table)
 
 
 class ProjectionTable(models.Model):
@@ -157,6 +161,9 @@ class ProjectionTable(models.Model):
 
     `expected_rows` is its size at the time of a dump. A load stores it with the offsets, and it is
     cleared once it has been compared with the table.
+
+    A dump also has a row for each table that had rows, since a trigger may write to any of them.
+    `loaddata` deletes these once it has compared them with the tables that it has loaded.
     """
 
     pk = models.CompositePrimaryKey("projection", "table_name")

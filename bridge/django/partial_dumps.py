@@ -9,7 +9,15 @@ from django.db import DatabaseError, connections
 from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
 from bridge.django.flushing import flushed_projections
-from bridge.django.table_names import FROM_START, count_rows, is_own, savepoint, table_of
+from bridge.django.table_names import (
+    CONTENTS,
+    FROM_START,
+    count_rows,
+    filled_tables,
+    is_own,
+    savepoint,
+    table_of,
+)
 
 __all__ = ["OFFSETS", "check_load", "dump_warnings"]
 
@@ -21,10 +29,10 @@ _STATE: Final = (
     models.ProjectionHead,
     models.ProjectionLateEvent,
 )
-_NO_READ_MODELS: Final = {"auth_permission", "django_content_type", "django_migrations"}
-"""`migrate` fills these tables, so a complete dump leaves them out."""
+_MAX_NAMED: Final = 10
 
 _REBUILD: Final = "rebuild the read model with `manage.py bridge projection reset`"
+_INDIRECT: Final = "Any that a handler writes to, even through a trigger, would lack events."
 
 _Tables = Mapping[str, int | None]
 """The recorded tables of a projection, each with its `expected_rows`."""
@@ -43,28 +51,21 @@ def dump_warnings(alias: str, dumped: Collection[Any]) -> Iterator[str]:
         )
     if models.ProjectionOffset not in dumped:
         return
-    connection, recorded = connections[alias], _recorded_tables(alias)
     held = {table for model in dumped for table in _tables_of(model)}
-    others = set(connection.introspection.table_names()) - held - _NO_READ_MODELS
-    for name in projections:
-        tables = recorded.get(name, {})
-        left_out = tables.keys() - held - {FROM_START}
-        if lacking := _listed(table for table in left_out if count_rows(connection, table)):
-            lack = f"but not {lacking}, to which it writes. After a load it would lack events"
-        elif not _is_complete(tables) and not all(map(is_own, others)):
-            lack = "but not all tables. If one is its read model, that lacks events after a load"
-        else:
-            continue
+    if lacking := _lacking(filled_tables(connections[alias]), held):
         yield (
-            f"this dump holds the offsets of projection {name}, {lack}. Dump the read model in the "
-            f"same command, or after the load {_REBUILD}."
+            f"this dump holds the offsets of projection {_listed(projections)}, but not {lacking}. "
+            f"{_INDIRECT} Dump them in the same command, or after the load {_REBUILD}."
         )
 
 
 def check_load(alias: str, loaded: Collection[str]) -> list[str]:
     """Return the warnings for a load of these tables, and clear the sizes that are reached."""
     connection, recorded = connections[alias], _recorded_tables(alias)
-    projections, warnings = _projections_with_offsets(alias), list[str]()
+    projections, contents = _projections_with_offsets(alias), recorded.pop(CONTENTS, {})
+    if contents:
+        models.ProjectionTable.objects.using(alias).filter(projection=CONTENTS).delete()
+    warnings = list(_check_contents(contents, loaded)) if projections else []
     for name in projections:
         warnings += _check_projection(alias, name, recorded.get(name, {}), loaded)
     orphans = {name for name, tables in recorded.items() if tables.keys() & loaded}
@@ -76,6 +77,19 @@ def check_load(alias: str, loaded: Collection[str]) -> list[str]:
         for name in sorted(orphans.difference(projections))
     )
     return warnings
+
+
+def _check_contents(contents: _Tables, loaded: Collection[str]) -> Iterator[str]:
+    if OFFSETS not in loaded:
+        return
+    if FROM_START not in contents:
+        lacking = "a list of the tables that had rows"
+    elif not (lacking := _lacking(contents.keys() - {FROM_START}, loaded)):
+        return
+    yield (
+        f"offsets were loaded without {lacking}. {_INDIRECT} Unless you load the read models from "
+        f"the same dump, {_REBUILD}."
+    )
 
 
 def _check_projection(
@@ -95,8 +109,6 @@ def _check_projection(
             if found >= expected:
                 row = models.ProjectionTable.objects.using(alias).filter(pk=(name, table))
                 row.update(expected_rows=None)
-    if has_offsets and not _is_complete(tables):
-        problems.append("its offsets were loaded, and bridge does not know all of its tables")
     if problems:
         yield (
             f"projection {name} may lose events or apply them twice: {'; '.join(problems)}. Unless "
@@ -104,9 +116,10 @@ def _check_projection(
         )
 
 
-def _is_complete(tables: _Tables) -> bool:
-    """Return whether the handler's writes were seen, from its first event on."""
-    return FROM_START in tables and len(tables) > 1
+def _lacking(tables: Iterable[str], present: Collection[str]) -> str:
+    found = sorted(set(tables).difference(present))
+    more = f" and {len(found) - _MAX_NAMED} more tables" if len(found) > _MAX_NAMED else ""
+    return _listed(found[:_MAX_NAMED]) + more
 
 
 def _tables_of(model: Any) -> Iterator[str]:
@@ -125,7 +138,7 @@ def _projections_with_offsets(alias: str) -> list[str]:
     return []
 
 
-def _recorded_tables(alias: str) -> Mapping[str, _Tables]:
+def _recorded_tables(alias: str) -> dict[str, dict[str, int | None]]:
     found: dict[str, dict[str, int | None]] = {}
     with suppress(DatabaseError), savepoint(connections[alias]):
         for row in models.ProjectionTable.objects.using(alias).all():

@@ -2,7 +2,7 @@
 
 A table is recorded in the transaction of the first batch that writes to it, so a dump has the
 tables that belong to its offsets. Nothing is recorded or checked before migration 0002, or if the
-role may not read its table.
+role may not read its table, which is logged.
 """
 
 from collections.abc import AsyncIterator, Mapping

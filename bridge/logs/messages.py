@@ -106,6 +106,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "handler_slow": "A call of the handler has run for 30 s, or for a tenth of its time limit.",
     "on_failure_failed": "The projection's on_failure has raised or hung.",
     "read_model_suspect": "A table of the read model may not match the offsets.",
+    "read_model_unchecked": "A partial load or a flush of the read model cannot be detected.",
     "stores_differ": "Workers of this projection use different databases.",
     "prepared_batch_rolled_back": "A batch that a crash of MariaDB left prepared was rolled back.",
     "event_failed": "An event could not be applied.",

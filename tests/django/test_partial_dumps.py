@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from django.core.management import call_command
-from django.db import transaction
+from django.db import connection, transaction
 from django.test import TransactionTestCase
 
 from bridge.core.projection.offsets import PartitionKey
@@ -21,11 +21,12 @@ from bridge.projections.stores.base import opened
 from bridge.projections.stores.control import PartitionStart
 from tests.django.models import Applied, Total
 from tests.django.test_dumps import _flush
-from tests.django.test_store import applied, apply, on_sqlite, sql
+from tests.django.test_store import applied, apply, on_postgres, on_sqlite, sql
 from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import ALL, TOPIC, project
 
 _APPLIED = Applied._meta.db_table
+_TOTAL = Total._meta.db_table
 _REBUILD = "bridge projection reset"
 
 
@@ -156,11 +157,12 @@ def test_a_dump_in_several_files(dump):
 
 @pytest.mark.usefixtures("projected")
 def test_a_dump_with_the_read_model_is_quiet_and_its_rows_may_be_deleted_later(dump):
-    file, warning = dump("bridge", "django.Applied")
+    file, warning = dump("bridge", "django")
     _flush()
     with transaction.atomic():  # as the fixtures of a TestCase
         assert (warning, _load(file), _load(file)) == ("", "", "")
     Applied.objects.all().delete()
+    Total.objects.all().delete()
     project(apply, DjangoStore())
     file, warning = dump("bridge")  # an empty table loses nothing
     _flush()
@@ -201,9 +203,45 @@ def test_a_table_without_a_model_is_in_no_dump(dump):
     assert "but not by_hand" in dump()[1]
 
 
+_TRIGGERS = {
+    "sqlite": ["CREATE TRIGGER t AFTER INSERT ON {applied} BEGIN {update}; END"],
+    "mysql": ["CREATE TRIGGER t AFTER INSERT ON {applied} FOR EACH ROW {update}"],
+    "postgresql": [
+        "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN {update}; RETURN NEW; END'",
+        "CREATE TRIGGER t AFTER INSERT ON {applied} FOR EACH ROW EXECUTE FUNCTION f()",
+    ],
+}
+
+
+@pytest.mark.usefixtures("migrated")
+def test_a_table_that_only_a_trigger_writes_to_is_named_by_dump_and_load(dump):
+    Total.objects.create(name="all")
+    for statement in _TRIGGERS[connection.vendor]:
+        sql(statement.format(applied=_APPLIED, update=f"UPDATE {_TOTAL} SET events = events + 1"))
+    project(apply, DjangoStore())
+    assert Total.objects.get().events == len(ALL)
+    file, warning = dump("bridge", "django.Applied")
+    assert f"offsets of projection totals, but not {_TOTAL}." in warning
+    rest, _ = dump("django.Total")
+    _empty_database()
+    assert f"offsets were loaded without {_TOTAL}." in _load(file)
+    _empty_database()
+    assert _load(file, rest) == ""
+    assert set(ProjectionTable.objects.values_list("projection", flat=True)) == {"totals"}
+
+
+@on_postgres
+@pytest.mark.usefixtures("projected")
+def test_the_tables_of_other_schemas_count_too(dump):
+    sql("CREATE SCHEMA audit")
+    for number in range(12):
+        sql(f"CREATE TABLE audit.t{number:02} AS SELECT 1 AS n")
+    assert "audit.t08, audit.t09 and 2 more tables" in dump()[1]
+
+
 @on_sqlite
 @pytest.mark.parametrize("origin", ["SqlStore", "before migration 0002"])
-def test_a_projection_with_unknown_tables_warns_until_a_reset(migrated, dump, origin):
+def test_the_warnings_need_no_recorded_tables(migrated, dump, origin):
     if origin == "SqlStore":
         project(lambda _event, _tx: None, SqlStore(migrated))
     else:
@@ -211,17 +249,19 @@ def test_a_projection_with_unknown_tables_warns_until_a_reset(migrated, dump, or
         sql("DROP TABLE bridge_projection_tables")
         sql("DROP TABLE bridge_projection_flushed")
         project(apply, DjangoStore())
-        assert dump()[1] == ""
+        old, warning = dump()
+        assert warning == ""
         call_command("migrate", "bridge", verbosity=0)
+        _flush()
+        assert "without a list of the tables" in _load(old)
         assert _suspicions(partitions=2) == []
-    file, warning = dump("bridge", "django.Applied")
-    assert "offsets of projection totals, but not all tables" in warning
-    assert dump()[1] == ""
+    Total.objects.create(name="all")
+    (file, warning), (whole, quiet) = dump("bridge", "django.Applied"), dump()
+    assert f"offsets of projection totals, but not {_TOTAL}." in warning
     _flush()
-    assert "does not know all of its tables" in _load(file)
-    _reset()
-    _assert_goes_on()
-    assert dump("bridge", "django.Applied")[1] == ""
+    assert f"offsets were loaded without {_TOTAL}." in _load(file)
+    _flush()
+    assert (quiet, _load(whole)) == ("", "")
 
 
 @on_sqlite
@@ -236,11 +276,16 @@ def test_a_fixture_loads_quietly_if_no_projection_has_run(dump):
 
 
 @pytest.mark.usefixtures("migrated")
-def test_a_projection_runs_if_it_cannot_read_the_tables_of_the_checks():
-    for table in ("bridge_projection_tables", "bridge_projection_flushed"):
+def test_a_projection_that_cannot_read_the_tables_of_the_checks_says_so_and_runs():
+    tables = ("bridge_projection_tables", "bridge_projection_flushed")
+    for table in tables:
         sql(f"DROP TABLE {table}")
         sql(f"CREATE TABLE {table} (unreadable integer)")
-    _assert_goes_on()
+    with capture_logs() as logs:
+        project(apply, DjangoStore())
+    errors = {line["error"] for line in logs if line["event"] == "read_model_unchecked"}
+    assert errors == {f"table {table} cannot be read" for table in tables}
+    assert applied() == ALL
 
 
 def test_after_flush_a_projection_stops_until_a_dump_is_loaded(projected, dump):

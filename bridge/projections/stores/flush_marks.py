@@ -13,10 +13,13 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.errors import OperatorError
+from bridge.logs import get_logger
 from bridge.projections.stores.errors import is_transient
 from bridge.projections.stores.tables import ProjectionTables
 
 __all__ = ["read_optional", "require_not_flushed"]
+
+_log = get_logger("bridge.projection")
 
 
 async def require_not_flushed(
@@ -50,7 +53,7 @@ async def require_not_flushed(
 def read_optional(
     connection: Connection, name: str, schema: str | None, query: Select[Any]
 ) -> list[Row[Any]] | None:
-    """Query a table of the Django app. Return None if it is missing or the role may not read it."""
+    """Query a table of the Django app. Return None if it is missing, or unreadable (logged)."""
     if not inspect(connection).has_table(name, schema):
         return None
     try:
@@ -59,4 +62,9 @@ def read_optional(
     except DBAPIError as e:
         if is_transient(e):
             raise
+        _log.warning(
+            "read_model_unchecked",
+            error=f"table {name} cannot be read",
+            hint="grant the role the same privileges on it as on bridge_projection_offsets",
+        )
         return None
