@@ -60,6 +60,10 @@ steps, and the server would decode the backlog twice.
 
 _RELEASE_S = 1.0
 
+_FREE_SENDERS = (
+    "SELECT current_setting('max_wal_senders')::int - count(*) FROM pg_catalog.pg_stat_replication"
+)
+
 
 class WalRetention(LazyConnection[Connection[TupleRow]]):
     """An `Outbox` that advances the journal's slot after the committed cursors.
@@ -182,8 +186,10 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         return now
 
     def _has_spare_sender(self) -> bool:
+        """Return whether holding the slot would leave one for a reader or a standby."""
         with self._errors():
-            return self._connected().execute("SHOW max_wal_senders").fetchone() != ("1",)
+            [(free,)] = self._connected().execute(_FREE_SENDERS)
+        return bool(free > 1)
 
     def _allowed(self, lsn: int) -> int | None:
         with self._errors():

@@ -405,6 +405,17 @@ def test_the_only_wal_sender_is_left_to_the_reader(private_postgres: PostgresFac
 
 
 @pytest.mark.extended
+def test_the_last_wal_sender_is_left_to_the_reader(private_postgres: PostgresFactory) -> None:
+    with (
+        closing(Shop(private_postgres({"max_wal_senders": "2"}).create_database(), TABLE)) as shop,
+        psycopg.connect(shop.url, replication="database"),  # as a standby takes one
+    ):
+        shop.retention().hold()
+        assert shop.run("SELECT bool_or(active) FROM pg_replication_slots") == [(False,)]
+        caught_up(shop)
+
+
+@pytest.mark.extended
 def test_init_refuses_a_server_with_one_slot(private_postgres: PostgresFactory) -> None:
     url = private_postgres({"max_replication_slots": "1"}).create_database()
     with pytest.raises(SetupError, match="max_replication_slots is 1"):

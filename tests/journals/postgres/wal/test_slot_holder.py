@@ -7,7 +7,7 @@ import pytest
 
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.wal.retention import WalRetention
-from bridge.journals.postgres.wal.standby_wait import log_running_transactions
+from bridge.journals.postgres.wal.standby_wait import StandbyWait, log_running_transactions
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, keys
 from tests.integration.standby import primary_server, standby_of
@@ -144,3 +144,22 @@ def test_rows_deleted_before_they_were_read_survive_a_promotion_on_version_17(mo
             shop.url = url
             reading.restart()
             assert keys(reading.poll()) == [("gone", n) for n in range(1, 21)]
+
+
+@pytest.mark.stores
+def test_a_new_standby_is_assumed_to_wait_even_without_pg_monitor(monkeypatch):
+    monkeypatch.setenv("BRIDGE_TEST_POSTGRES_VERSION", "17")
+    new_s = "bridge.journals.postgres.wal.standby_wait._NEW_S"
+    with primary_server() as primary, closing(Shop(primary.create_database(), TABLE)) as shop:
+        [[slot]], wait = shop.slots(), StandbyWait()
+        shop.run("SELECT pg_create_physical_replication_slot('standby')")
+        shop.run("CREATE ROLE relay REPLICATION")
+        with psycopg.connect(shop.url, autocommit=True) as conn:
+            conn.execute("SET ROLE relay")
+            assert not wait.check(conn, slot)
+            with standby_of(primary, "primary_slot_name=standby"):  # it reports no waiting copy
+                age = "SELECT backend_start FROM pg_stat_replication"
+                assert set(conn.execute(age)) == {(None,)}
+                assert wait.check(conn, slot)
+                monkeypatch.setattr(new_s, 0)
+                assert not wait.check(conn, slot)
