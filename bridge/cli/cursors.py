@@ -270,6 +270,8 @@ def reanchor(
         if same_history:
             reanchorer = SameHistoryReanchorer(state.config, name)
             click.echo(f"journal {name}: {reanchorer.summary}")
+            if reanchorer.caveat:
+                click.echo(f"  {reanchorer.caveat}")
         else:
             reanchorer = Reanchorer(
                 state.config, name, by_number=by_number, report=report, if_unknown=if_unknown

@@ -270,7 +270,9 @@ def test_a_seal_of_messages_keeps_writers_out_until_the_last_one_is_lifted(manag
         for one in managed:
             _require_locked_out(url)
             one.bridge.call("init")
-            assert "unsealed" in one.bridge.call(*_REANCHOR)
+            said = one.bridge.call(*_REANCHOR)
+            assert "not checked: whether the roles admin, postgres wrote a message" in said
+            assert "unsealed" in said
         assert first.sql(_GRANTS) == grants
         _emit(url, 2)
         first.bridge.call("resume")

@@ -37,6 +37,9 @@ class Seal(Protocol):
             OperatorError: there is no new slot, or events may have been written since the seal.
         """
 
+    def accepted(self) -> Sequence[str]:
+        """Return the roles that have been able to write since the seal, without a trace."""
+
     def lift(self) -> bool:
         """Let the journal accept events again; return whether it was sealed."""
 

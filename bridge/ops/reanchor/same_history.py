@@ -68,6 +68,7 @@ class SameHistoryReanchorer:
         self._cursors = [one.cursor for one in found]
         seal = seal_of(config, journal)
         self._sealed = seal and seal.new_positions(self._cursors)
+        self._not_locked_out = seal.accepted() if seal and self._sealed else ()
         self._identity = self._found_identity()
         try:
             self._check()
@@ -84,6 +85,16 @@ class SameHistoryReanchorer:
         return (
             f"from system {before.system}, timeline {before.timeline} to system {after.system}, "
             f"timeline {after.timeline}; the position {position}"
+        )
+
+    @property
+    def caveat(self) -> str | None:
+        """What a seal of messages has left open; None for any other journal."""
+        if not self._not_locked_out:
+            return None
+        return (
+            f"not checked: whether the roles {', '.join(self._not_locked_out)} wrote a message "
+            "between the seal and `bridge init`. Such a message is lost, and must be written again"
         )
 
     def run(self) -> None:

@@ -166,6 +166,11 @@ class WalSeal:
                 )
             return sealed
 
+    def accepted(self) -> Sequence[str]:
+        with self._connection() as (conn, names):
+            record = _record(conn, names)
+        return record.accepted if record and self._table.message_prefix else ()
+
     def lift(self) -> bool:
         with self._connection() as (conn, names):
             was_sealed = self._guard(conn, names, ()).lift()
