@@ -13,6 +13,7 @@ from bridge.config.values import (
     JsonPath,
     OneOrMany,
     ReferenceOrAbsent,
+    SentColumn,
     ValueReference,
 )
 from bridge.layouts import (
@@ -20,6 +21,7 @@ from bridge.layouts import (
     THIRD_PARTY_LAYOUTS,
     FixedTags,
     Layout,
+    SentMark,
     TagColumn,
     TagFormat,
     Tags,
@@ -37,6 +39,7 @@ _CUSTOM: Final = Layout(
     tags=FixedTags(()),
 )
 _SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id", "event_id")
+_AS_NUMBER: Final = {"true": "1", "false": "0"}  # MySQL has no booleans
 
 References = Annotated[tuple[ValueReference, ...], Field(strict=False), OneOrMany]
 
@@ -44,8 +47,8 @@ References = Annotated[tuple[ValueReference, ...], Field(strict=False), OneOrMan
 class Columns(BaseModel):
     """A journal's column names. Keys that are left out keep the layout's value.
 
-    All but `sequence_nr`, `id` and `deleted` may be paths into JSON, such as ``body."order"."id"``.
-    ``false`` says that the table lacks a column of the layout.
+    All but `sequence_nr`, `id`, `deleted` and `sent` may be paths into JSON, such as
+    ``body."order"."id"``. ``false`` says that the table lacks a column of the layout.
 
     Attributes:
         persistence_id: the columns that form the id, joined by ``/`` if there are several.
@@ -61,6 +64,7 @@ class Columns(BaseModel):
         headers: scalar columns that become headers of the same names.
         metadata: a column with a JSON object whose members become headers.
         deleted: a column that is true in rows that are not events.
+        sent: the flag, time or status by which a poller marks a sent row; false if it deletes them.
         id: a unique column that increases with every insert into the table.
         event_id: identifies an event that has no sequence number.
         tags: tags that apply to every event.
@@ -84,6 +88,7 @@ class Columns(BaseModel):
     headers: References | None = None
     metadata: ReferenceOrAbsent | None = None
     deleted: Identifier | None = None
+    sent: SentColumn | None = None
     id: IdentifierOrAbsent | None = None
     event_id: ReferenceOrAbsent | None = None
     tags: Annotated[tuple[str, ...], Field(strict=False), OneOrMany] | None = None
@@ -135,6 +140,8 @@ class Columns(BaseModel):
             given["binary_payload"] = None
         if self.deleted:
             given["skip"] = (self.deleted, True)
+        if self.sent:
+            given["sent"] = _sent_mark(self.sent)
         if tags := self._tags():
             given["tags"] = tags
         return _completed(replace(layout, **given))
@@ -144,6 +151,14 @@ class Columns(BaseModel):
             *prefixes, last = self.tags_column
             return TagColumn(last, self.tags_format or "value", self.tags_path, tuple(prefixes))
         return None if self.tags is None else FixedTags(self.tags)
+
+
+def _sent_mark(sent: str | dict[str, tuple[str, ...]]) -> SentMark:
+    if isinstance(sent, str):
+        return SentMark(sent)
+    [(column, values)] = sent.items()
+    numbers = (_AS_NUMBER[value] for value in values if value in _AS_NUMBER)
+    return SentMark(column, (*values, *numbers))
 
 
 def _completed(layout: Layout) -> Layout:

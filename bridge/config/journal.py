@@ -163,6 +163,10 @@ def _layout_problems(journal: Journal, layout: Layout) -> Iterator[Violation]:
         yield ("columns", "event_id"), what
     elif layout.identity is None and layout.optional_key:
         yield ("columns", "optional_key"), "needs event_id, and a table without sequence numbers"
+    if journal.replaces_poller and layout.sequence_nr:
+        yield ("columns", "sent"), "is for outbox tables: set `sequence_nr: false`, or remove it"
+    elif layout.sent and journal.message_prefix:
+        yield ("columns", "sent"), "must be false: a message has no columns"
     if layout.tags == FixedTags(()):
         yield ("columns",), "neither tags nor tags_column is given: no event would have a topic"
     if journal.install == "columns" and layout.sequence_nr is None:

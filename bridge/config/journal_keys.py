@@ -17,6 +17,7 @@ from bridge.config.secret_files import read_secret
 from bridge.config.section import Section, refuse
 from bridge.config.topics import TopicRouting
 from bridge.config.values import (
+    DeleteAfterMs,
     Durability,
     Identifier,
     IntervalMs,
@@ -99,6 +100,8 @@ class JournalKeys(Section):
         durability: when a row counts as durable.
         on_inversion: what to do when an entity's events were committed out of order.
         outbox_retention_ms: how long published rows stay in the outbox. -1 keeps them forever.
+        delete_after_ms: the age at which published rows are deleted from the application's outbox
+            table. None deletes none.
         watermark: scan settings for a store without a commit order.
         kept_log_max_bytes: the amount of retained WAL above which `status` and `check` report a
             problem. It stops nothing.
@@ -157,6 +160,7 @@ class JournalKeys(Section):
     durability: Durability = "flushed"
     on_inversion: Literal["stop", "late"] = "stop"
     outbox_retention_ms: RetentionMs = 0
+    delete_after_ms: DeleteAfterMs | None = None
     watermark: Watermark = Watermark()
     kept_log_max_bytes: LogBytes = 10_737_418_240
     source: SourceUri
@@ -179,6 +183,11 @@ class JournalKeys(Section):
         """Whether events come from a log without sequence numbers, so that the relay counts."""
         reads_log = self.ordering in ("wal", "binlog")
         return reads_log and layout_of(self.layout, self.columns).sequence_nr is None
+
+    @property
+    def replaces_poller(self) -> bool:
+        """Whether the journal's topics may hold the records of another producer."""
+        return self.columns is not None and self.columns.sent is not None
 
     @property
     def has_many_tables(self) -> bool:

@@ -12,6 +12,7 @@ from pydantic import (
     model_validator,
 )
 
+from bridge.config.clean_up import clean_up_problems
 from bridge.config.journal import Journal, Watermark
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
@@ -224,6 +225,23 @@ class Config(Section):
     def _topics_fit_journals(self) -> "Config":
         own = {name: journal.topics for name, journal in self.journals.items()}
         refuse(shared_topic_violations(self.app, self.topics, own))
+        return self
+
+    @model_validator(mode="after")
+    def _partitioners_fit_shards(self) -> "Config":
+        for name in self.journals if self.relay.shards > 1 else ():
+            if (partitioner := self.topics_of(name).partitioner) != "murmur2":
+                what = f"must be 1: journal {name} has topics.partitioner {partitioner}"
+                refuse([(("relay", "shards"), what)])
+        return self
+
+    @model_validator(mode="after")
+    def _clean_up_fits_journals(self) -> "Config":
+        refuse(
+            (("journals", name, "delete_after_ms"), what)
+            for name, journal in self.journals.items()
+            for what in clean_up_problems(journal, self.topics_of(name))
+        )
         return self
 
     @model_validator(mode="after")

@@ -19,6 +19,7 @@ from bridge.config.values import (
     SettingValue,
     TopicCount,
 )
+from bridge.core.model.partitioners import Partitioner
 
 __all__ = ["TopicRouting", "Topics", "shared_topic_violations"]
 
@@ -45,6 +46,7 @@ class TopicRouting(Section):
         exclude: globs of the tags to skip. It overrides `include`.
         map: tag → topic name. It overrides `name`.
         all: a topic that receives every event, or None.
+        partitioner: the hash that picks a key's partition.
     """
 
     name: str = "{app}.{tag}"
@@ -52,6 +54,7 @@ class TopicRouting(Section):
     exclude: Texts = ()
     map: Mapping[str, str] = {}
     all: str | None = None
+    partitioner: Partitioner = "murmur2"
 
     @field_validator("name")
     @classmethod

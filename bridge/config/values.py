@@ -47,6 +47,7 @@ __all__ = [
     "BatchRecords",
     "BootstrapServers",
     "CheckIntervalMs",
+    "DeleteAfterMs",
     "Durability",
     "EventBytes",
     "HoldRetryMs",
@@ -66,6 +67,7 @@ __all__ = [
     "RegistryTimeoutMs",
     "ReplicationFactor",
     "RetentionMs",
+    "SentColumn",
     "SessionMs",
     "SettingValue",
     "Shards",
@@ -184,6 +186,20 @@ def _or_absent(check: Callable[[str], str]) -> BeforeValidator:
     return BeforeValidator(validate)
 
 
+def _sent_column(value: object) -> object:
+    """Accept a column, false, or one column with its values, which become text."""
+    if value is False or isinstance(value, str):
+        return value if value is False else _identifier(value)
+    if isinstance(value, dict) and len(value) == 1:
+        [(column, given)] = value.items()
+        values = given if isinstance(given, list | tuple) else [given]
+        if isinstance(column, str) and values and all(isinstance(v, str | int) for v in values):
+            texts = tuple(str(v).lower() if isinstance(v, bool) else str(v) for v in values)
+            if all(map(str.isprintable, texts)):
+                return {_identifier(column): texts}
+    raise problem("expected a column, {COLUMN: VALUE}, {COLUMN: [VALUE, …]}, or false")
+
+
 def _json_path(value: str) -> str:
     if not _JSON_PATH.fullmatch(value):
         raise problem("is not a valid JSON path: expected $.name or $.name.name")
@@ -248,6 +264,9 @@ Identifier = Annotated[str, AfterValidator(_identifier)]
 ValueReference = Annotated[str, AfterValidator(_value_reference)]
 IdentifierOrAbsent = Annotated[str | Literal[False], _or_absent(_identifier)]
 ReferenceOrAbsent = Annotated[str | Literal[False], _or_absent(_value_reference)]
+SentColumn = Annotated[
+    str | Literal[False] | dict[str, tuple[str, ...]], BeforeValidator(_sent_column)
+]
 JsonPath = Annotated[str, AfterValidator(_json_path)]
 BootstrapServers = Annotated[str, BeforeValidator(_joined), AfterValidator(_servers)]
 SourceUri = Annotated[str, AfterValidator(_source)]
@@ -281,4 +300,5 @@ IntervalMs = Annotated[int, _Whole, Field(ge=0, le=INTERVAL_MS_MAX)]
 PartitionSize = Annotated[int, _Whole, Field(ge=1, le=PARTITION_SIZE_MAX)]
 Percent = Annotated[int, _Whole, Field(ge=1, le=100)]
 LogBytes = Annotated[int, _Whole, Field(ge=LOG_BYTES_MIN, le=LOG_BYTES_MAX)]
+DeleteAfterMs = Annotated[int, _Whole, Field(ge=0, le=RETENTION_MS_MAX)]
 RetentionMs = Annotated[int, _Whole, Field(ge=-1, le=RETENTION_MS_MAX)]

@@ -1,7 +1,16 @@
 """The table layouts of journals, by their names in the configuration."""
 
 from bridge.layouts.builtin import BRIDGE, BRIDGE_COLUMNS, LAYOUTS, THIRD_PARTY_LAYOUTS
-from bridge.layouts.model import FixedTags, Layout, TagColumn, TagFormat, Tags, TagTable, TimeFormat
+from bridge.layouts.model import (
+    FixedTags,
+    Layout,
+    SentMark,
+    TagColumn,
+    TagFormat,
+    Tags,
+    TagTable,
+    TimeFormat,
+)
 from bridge.layouts.references import Reference, reference
 
 __all__ = [
@@ -12,6 +21,7 @@ __all__ = [
     "FixedTags",
     "Layout",
     "Reference",
+    "SentMark",
     "TagColumn",
     "TagFormat",
     "TagTable",

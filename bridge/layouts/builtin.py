@@ -267,6 +267,7 @@ LARAVEL_EVENT_SOURCING = Layout(
     headers=("id", "aggregate_version"),
     metadata="meta_data",
     id="id",
+    keeps_events=True,
 )
 """spatie/laravel-event-sourcing. An event outside an aggregate has neither its id nor a version."""
 

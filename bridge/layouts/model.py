@@ -5,13 +5,23 @@ outbox triggers, `verify`, and the WAL and binlog readers. Names are unquoted, a
 executed. Most names may also be paths into JSON: see `bridge.layouts.references`.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
 from bridge.layouts.references import SCHEMA, TABLE, reference
 
-__all__ = ["FixedTags", "Layout", "TagColumn", "TagFormat", "TagTable", "Tags", "TimeFormat"]
+__all__ = [
+    "FixedTags",
+    "Layout",
+    "SentMark",
+    "TagColumn",
+    "TagFormat",
+    "TagTable",
+    "Tags",
+    "TimeFormat",
+]
 
 TimeFormat = Literal["ms", "s", "time", "text"]
 """Milliseconds or seconds since 1970-01-01 UTC, or a timestamp (UTC unless it has a zone).
@@ -66,6 +76,30 @@ Tags = TagColumn | TagTable | FixedTags
 
 
 @dataclass(frozen=True, slots=True)
+class SentMark:
+    """How the poller that bridge replaces marks a row as sent.
+
+    Attributes:
+        values: the column's values that mean sent, as text; none for a flag or a time.
+    """
+
+    column: str
+    values: tuple[str, ...] = ()
+
+    @property
+    def pattern(self) -> str:
+        """A regular expression for the column's text, in the syntax that all databases share.
+
+        A flag or a time counts only if it is true, or a date or an epoch time of this millennium.
+        So the zero dates of some languages do not, and neither does any status.
+        """
+        if not self.values:
+            return "^((true|1)$|2[0-9]{3}-|[1-9][0-9]{9})"
+        escaped = (re.sub(r"[][\\^$.|?*+(){}]", r"\\\g<0>", value) for value in self.values)
+        return f"^({'|'.join(escaped)})$"
+
+
+@dataclass(frozen=True, slots=True)
 class Layout:
     """The columns of a journal. Other columns are ignored.
 
@@ -92,6 +126,9 @@ class Layout:
             the value of `identity`.
         is_own: `bridge init` creates the table, with a commit order of its own.
         has_many_tables: ``$schema`` and ``$table`` name a row's table, and are not its columns.
+        sent: whatever reads the table itself treats a row with this mark as deleted. The trigger
+            and the log readers ignore it.
+        keeps_events: the application reads its events again, although they have no numbers.
     """
 
     table: str
@@ -117,6 +154,13 @@ class Layout:
     is_own: bool = False
     optional_key: bool = False
     has_many_tables: bool = False
+    sent: SentMark | None = None
+    keeps_events: bool = False
+
+    @property
+    def is_event_store(self) -> bool:
+        """Whether the application reads its events again, unlike those of an outbox table."""
+        return self.keeps_events or self.sequence_nr is not None
 
     @property
     def key(self) -> tuple[str, ...]:
@@ -162,6 +206,11 @@ class Layout:
         columns = (reference(name).column for name in self.references)
         computed = (SCHEMA, TABLE) if self.has_many_tables else ()
         return tuple(dict.fromkeys(name for name in columns if name not in computed))
+
+    @property
+    def stored_names(self) -> tuple[str, ...]:
+        """The `names`, and the column that only readers of the table itself need."""
+        return tuple(dict.fromkeys((*self.names, *([self.sent.column] if self.sent else ()))))
 
     @property
     def parses_text(self) -> bool:

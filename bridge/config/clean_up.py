@@ -1,0 +1,33 @@
+"""The journals whose table the relay may clean up: it must publish every row that it deletes."""
+
+from collections.abc import Iterator
+
+from bridge.config.columns import layout_of
+from bridge.config.journal_keys import JournalKeys
+from bridge.config.topics import TopicRouting
+
+__all__ = ["clean_up_problems"]
+
+
+def clean_up_problems(journal: JournalKeys, topics: TopicRouting) -> Iterator[str]:
+    """Yield why the journal cannot have its ``delete_after_ms``."""
+    if journal.delete_after_ms is None:
+        return
+    layout = journal.effective_layout
+    if layout_of(journal.layout, None).is_event_store:
+        yield f"is for outbox tables: layout {journal.layout} is an event store"
+    elif layout.sequence_nr is not None:
+        yield (
+            "is for outbox tables: with `columns.sequence_nr` this is an event store. If the "
+            "application never reads its rows again, set `sequence_nr: false`"
+        )
+    elif journal.message_prefix or journal.has_many_tables:
+        yield "needs one table: messages have none, and a table may join a pattern with older rows"
+    elif layout.identity is None:
+        yield "needs `columns.event_id` or `id`, by which a row is known to have been copied"
+    if journal.delete_after_ms and layout.timestamp is None:
+        yield "needs `columns.timestamp`, which gives a row's age; or set it to 0"
+    if journal.start == "now":
+        yield "would delete the rows that `start: now` leaves out: use `columns.sent` instead"
+    if topics.all is None and (topics.exclude or "*" not in topics.include):
+        yield "would delete the rows that topics.include or topics.exclude leaves out"
