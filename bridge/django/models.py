@@ -5,16 +5,18 @@ not carry its witnesses, or a relay would take the loaded database for the one o
 `bridge_projection_flushed` has none because it must outlast `flush`.
 """
 
-from collections.abc import Iterator
-from typing import Any, Self
+from collections.abc import Iterator, Mapping
+from contextvars import ContextVar
+from typing import Any, Final, Self
 
 from django.db import connections, models
 from django.db.models.expressions import RawSQL
 
 from bridge.django.fields import BytesField, JsonField, NameField, TagsField
-from bridge.django.table_names import CONTENTS, FROM_START, count_rows, filled_tables
+from bridge.django.table_names import FROM_START, count_rows
 
 __all__ = [
+    "CONTENTS",
     "Journal",
     "ProjectionDeadLetter",
     "ProjectionFailure",
@@ -24,7 +26,14 @@ __all__ = [
     "ProjectionSkippedEvent",
     "ProjectionTable",
     "ProjectionTags",
+    "dumped_contents",
 ]
+
+CONTENTS: Final = ""
+"""Stands in place of a projection in the rows of `dumped_contents`."""
+
+dumped_contents: Final = ContextVar[Mapping[str, int | None] | None]("contents", default=None)
+"""The result of `bridge.django.dump_contents`, which a running `dumpdata` adds to its output."""
 
 
 class _JournalQuerySet(models.QuerySet["Journal"]):
@@ -151,9 +160,8 @@ class _TableQuerySet(models.QuerySet["ProjectionTable"]):
             if row.expected_rows is None and row.table_name != FROM_START:
                 row.expected_rows = count_rows(connection, row.table_name)
             yield row
-        if ProjectionOffset.objects.using(self.db).exists():
-            for table in (FROM_START, *filled_tables(connection)):
-                yield self.model(projection=CONTENTS, table_name=table)
+        for table, digest in (dumped_contents.get() or {}).items():
+            yield self.model(projection=CONTENTS, table_name=table, expected_rows=digest)
 
 
 class ProjectionTable(models.Model):
@@ -162,8 +170,7 @@ class ProjectionTable(models.Model):
     `expected_rows` is its size at the time of a dump. A load stores it with the offsets, and it is
     cleared once it has been compared with the table.
 
-    A dump also has a row for each table that had rows, since a trigger may write to any of them.
-    `loaddata` deletes these once it has compared them with the tables that it has loaded.
+    A dump also has the `dumped_contents` in such rows. `loaddata` compares and deletes them.
     """
 
     pk = models.CompositePrimaryKey("projection", "table_name")

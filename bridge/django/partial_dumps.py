@@ -1,25 +1,25 @@
 """Find the read models that a dump or a load separates from their offsets."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from django.db import DatabaseError, connections
+from django.db.models import QuerySet
 
 from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
+from bridge.django.dump_contents import changed_tables, contents_of, models_by_table
 from bridge.django.flushing import flushed_projections
 from bridge.django.table_names import (
-    CONTENTS,
     FROM_START,
     count_rows,
-    filled_tables,
     is_own,
     savepoint,
     table_of,
 )
 
-__all__ = ["OFFSETS", "check_load", "dump_warnings"]
+__all__ = ["OFFSETS", "check_load", "checked_dump"]
 
 OFFSETS: Final = table_of(models.ProjectionOffset)
 
@@ -32,40 +32,75 @@ _STATE: Final = (
 _MAX_NAMED: Final = 10
 
 _REBUILD: Final = "rebuild the read model with `manage.py bridge projection reset`"
-_INDIRECT: Final = "Any that a handler writes to, even through a trigger, would lack events."
+_INDIRECT: Final = "If a handler writes to one, even through a trigger,"
 
 _Tables = Mapping[str, int | None]
 """The recorded tables of a projection, each with its `expected_rows`."""
 
 
-def dump_warnings(alias: str, dumped: Collection[Any]) -> Iterator[str]:
-    """Yield a sentence for each way in which a dump of these models is partial."""
-    if not (projections := _projections_with_offsets(alias)):
-        return
+@contextmanager
+def checked_dump(alias: str, dumped: Collection[Any], *, all_rows: bool) -> Iterator[list[str]]:
+    """Enclose the dump of these models, and yield a sentence for each way in which it is partial.
+
+    Args:
+        all_rows: the dump uses the models' base managers, not their default ones.
+    """
+    warnings, contents = [], None
+    projections = _projections_with_offsets(alias)
     missing = _listed(model._meta.label for model in _STATE if model not in dumped)
-    if missing and any(one._meta.app_label != BridgeAppConfig.label for one in dumped):
-        yield (
+    if projections and missing and any(m._meta.app_label != BridgeAppConfig.label for m in dumped):
+        warnings.append(
             f"this dump leaves out {missing}. If it holds a read model, the projection may apply "
             "events again or lose them after a load. Dump the app `bridge` with it, or after the "
             f"load {_REBUILD}."
         )
-    if models.ProjectionOffset not in dumped:
-        return
-    held = {table for model in dumped for table in _tables_of(model)}
-    if lacking := _lacking(filled_tables(connections[alias]), held):
-        yield (
-            f"this dump holds the offsets of projection {_listed(projections)}, but not {lacking}. "
-            f"{_INDIRECT} Dump them in the same command, or after the load {_REBUILD}."
-        )
+    if projections and models.ProjectionOffset in dumped:
+        held = {table for model in dumped for table in _tables_of(model)}
+        contents = contents_of(alias, held)
+        if lacking := _listed(_not_all_dumped(alias, contents, held, all_rows=all_rows)):
+            warnings.append(
+                f"this dump holds the offsets of projection {_listed(projections)}, but not all "
+                f"rows of {lacking}. {_INDIRECT} dump those too, or after the load {_REBUILD}."
+            )
+        contents[FROM_START] = None  # shows that the list is there, even if it is empty
+    token = models.dumped_contents.set(contents)
+    try:
+        yield warnings
+    finally:
+        models.dumped_contents.reset(token)
+
+
+def _not_all_dumped(
+    alias: str, contents: _Tables, held: Collection[str], *, all_rows: bool
+) -> Iterator[str]:
+    by_table = models_by_table()
+    for table, digest in contents.items():
+        if table not in held or digest is None:
+            yield table
+            continue
+        model = by_table[table]
+        manager = model._base_manager if all_rows else model._default_manager
+        if manager.using(alias).count() < QuerySet(model).using(alias).count():
+            yield table
 
 
 def check_load(alias: str, loaded: Collection[str]) -> list[str]:
     """Return the warnings for a load of these tables, and clear the sizes that are reached."""
     connection, recorded = connections[alias], _recorded_tables(alias)
-    projections, contents = _projections_with_offsets(alias), recorded.pop(CONTENTS, {})
+    projections, contents = _projections_with_offsets(alias), recorded.pop(models.CONTENTS, {})
     if contents:
-        models.ProjectionTable.objects.using(alias).filter(projection=CONTENTS).delete()
-    warnings = list(_check_contents(contents, loaded)) if projections else []
+        models.ProjectionTable.objects.using(alias).filter(projection=models.CONTENTS).delete()
+    warnings = []
+    if projections and OFFSETS in loaded:
+        has_list = contents.pop(FROM_START, 0) is None
+        changed = changed_tables(alias, contents) if has_list else {"the tables"}
+        loaded = {*loaded, *(contents.keys() - changed)}  # Django skips a link that is there
+        if changed:
+            warnings.append(
+                f"the rows of {_listed(changed)} are not known to be those at the loaded offsets: "
+                "some may be missing, left over, or changed by a trigger or a signal during the "
+                f"load. {_INDIRECT} {_REBUILD}."
+            )
     for name in projections:
         warnings += _check_projection(alias, name, recorded.get(name, {}), loaded)
     orphans = {name for name, tables in recorded.items() if tables.keys() & loaded}
@@ -77,19 +112,6 @@ def check_load(alias: str, loaded: Collection[str]) -> list[str]:
         for name in sorted(orphans.difference(projections))
     )
     return warnings
-
-
-def _check_contents(contents: _Tables, loaded: Collection[str]) -> Iterator[str]:
-    if OFFSETS not in loaded:
-        return
-    if FROM_START not in contents:
-        lacking = "a list of the tables that had rows"
-    elif not (lacking := _lacking(contents.keys() - {FROM_START}, loaded)):
-        return
-    yield (
-        f"offsets were loaded without {lacking}. {_INDIRECT} Unless you load the read models from "
-        f"the same dump, {_REBUILD}."
-    )
 
 
 def _check_projection(
@@ -114,12 +136,6 @@ def _check_projection(
             f"projection {name} may lose events or apply them twice: {'; '.join(problems)}. Unless "
             f"you load its read model and its offsets from one dump, {_REBUILD}."
         )
-
-
-def _lacking(tables: Iterable[str], present: Collection[str]) -> str:
-    found = sorted(set(tables).difference(present))
-    more = f" and {len(found) - _MAX_NAMED} more tables" if len(found) > _MAX_NAMED else ""
-    return _listed(found[:_MAX_NAMED]) + more
 
 
 def _tables_of(model: Any) -> Iterator[str]:
@@ -147,4 +163,6 @@ def _recorded_tables(alias: str) -> dict[str, dict[str, int | None]]:
 
 
 def _listed(names: Iterable[str]) -> str:
-    return ", ".join(sorted(names))
+    found = sorted(names)
+    more = f" and {len(found) - _MAX_NAMED} more" if len(found) > _MAX_NAMED else ""
+    return ", ".join(found[:_MAX_NAMED]) + more

@@ -1,4 +1,4 @@
-"""Find the tables that a statement writes to, or that have rows, and count their rows.
+"""Find the tables that a statement writes to, and count their rows.
 
 A table's name has no quotes here. It starts with `schema.` if the statement's does.
 """
@@ -12,10 +12,8 @@ from django.db import DatabaseError
 from django.db.transaction import atomic
 
 __all__ = [
-    "CONTENTS",
     "FROM_START",
     "count_rows",
-    "filled_tables",
     "is_own",
     "quoted",
     "savepoint",
@@ -25,21 +23,6 @@ __all__ = [
 
 FROM_START: Final = ""
 """Stands in place of a table: the projection's tables have been recorded since its first event."""
-
-CONTENTS: Final = ""
-"""Stands in place of a projection: a dump lists the database's `filled_tables` under it."""
-
-_FILLED_BY_MIGRATE: Final = {"auth_permission", "django_content_type", "django_migrations"}
-
-_POSTGRESQL_TABLES: Final = """
-SELECT CASE WHEN pg_table_is_visible(c.oid) THEN '' ELSE nspname || '.' END || relname
-FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = relnamespace
-WHERE relkind IN ('r', 'p') AND NOT relispartition
-  AND nspname !~ '^pg_' AND nspname <> 'information_schema'
-  AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend
-                  WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')
-"""
-"""Django's own list has only the schemas of the search path, and also extensions' tables."""
 
 _PART: Final = r"""(?:"[^"`.\0]{1,100}"|`[^"`.\0]{1,100}`|[^\W\d][\w$]{0,99})"""
 _WRITE: Final = re.compile(
@@ -83,30 +66,6 @@ def count_rows(connection: Any, table: str) -> int | None:
         cursor.execute(f"SELECT COUNT(*) FROM {quoted(table, connection.ops.quote_name)}")
         return int(cursor.fetchone()[0])
     return None
-
-
-def filled_tables(connection: Any) -> list[str]:
-    """Return the application's tables that have rows, or that the role may not read."""
-    from bridge.alembic import include_name  # noqa: PLC0415 - slow
-
-    with connection.cursor() as cursor:
-        if connection.vendor == "postgresql":
-            cursor.execute(_POSTGRESQL_TABLES)
-            tables = {table for (table,) in cursor.fetchall()}
-        else:
-            tables = set(connection.introspection.table_names(cursor))
-    return sorted(
-        table
-        for table in tables - _FILLED_BY_MIGRATE
-        if include_name(table.rpartition(".")[2], "table") and not _is_empty(connection, table)
-    )
-
-
-def _is_empty(connection: Any, table: str) -> bool:
-    with suppress(DatabaseError), savepoint(connection), connection.cursor() as cursor:
-        cursor.execute(f"SELECT 1 FROM {quoted(table, connection.ops.quote_name)} LIMIT 1")
-        return cursor.fetchone() is None
-    return False
 
 
 def savepoint(connection: Any) -> AbstractContextManager[object]:

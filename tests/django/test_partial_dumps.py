@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from django.core.management import call_command
 from django.db import connection, transaction
+from django.db.models import QuerySet
 from django.test import TransactionTestCase
 
 from bridge.core.projection.offsets import PartitionKey
@@ -108,7 +109,7 @@ def _assert_goes_on():
 @pytest.mark.usefixtures("projected")
 def test_offsets_without_their_read_model_stop_the_projection_until_it_is_loaded(dump):
     offsets, warning = dump("bridge", "django.Total")
-    assert f"offsets of projection totals, but not {_APPLIED}" in warning
+    assert f"offsets of projection totals, but not all rows of {_APPLIED}" in warning
     read_model, _ = dump("django.Applied")
     _empty_database()
     warning = _load(offsets)
@@ -151,8 +152,12 @@ def test_a_dump_in_several_files(dump):
     _flush()
     assert "projection totals has no offsets" in _load(read_model)
     _assert_refused(dump, "flush")
-    assert f"the rows of {_APPLIED} are not from the load" in _load(offsets)
+    assert _load(offsets) == ""  # the digests match
     _assert_goes_on()
+    _flush()
+    _load(read_model)
+    Applied.objects.update(number=0)
+    assert f"the rows of {_APPLIED} are not from the load" in _load(offsets)
 
 
 @pytest.mark.usefixtures("projected")
@@ -200,7 +205,7 @@ def test_a_read_model_without_offsets_in_a_new_database_is_reported_once(dump):
 def test_a_table_without_a_model_is_in_no_dump(dump):
     sql("CREATE TABLE by_hand (n integer)")
     project(lambda _event, _tx: sql("insert into by_hand values (1)"), DjangoStore())
-    assert "but not by_hand" in dump()[1]
+    assert "but not all rows of by_hand" in dump()[1]
 
 
 _TRIGGERS = {
@@ -221,13 +226,54 @@ def test_a_table_that_only_a_trigger_writes_to_is_named_by_dump_and_load(dump):
     project(apply, DjangoStore())
     assert Total.objects.get().events == len(ALL)
     file, warning = dump("bridge", "django.Applied")
-    assert f"offsets of projection totals, but not {_TOTAL}." in warning
+    assert f"offsets of projection totals, but not all rows of {_TOTAL}." in warning
     rest, _ = dump("django.Total")
     _empty_database()
-    assert f"offsets were loaded without {_TOTAL}." in _load(file)
+    assert f"the rows of {_TOTAL} are not known" in _load(file)
     _empty_database()
-    assert _load(file, rest) == ""
+    assert _load(file, rest) == ""  # the trigger finds no row to change yet
     assert set(ProjectionTable.objects.values_list("projection", flat=True)) == {"totals"}
+    _empty_database()
+    assert f"the rows of {_TOTAL} are not known" in _load(rest, file)
+    assert Total.objects.get().events == 2 * len(ALL)
+
+
+@on_sqlite
+@pytest.mark.usefixtures("projected")
+def test_rows_that_a_manager_hides_are_missed_by_dump_and_load(dump, monkeypatch):
+    Total.objects.create(name="hidden")
+    manager = Total._meta.default_manager
+    monkeypatch.setattr(manager, "get_queryset", lambda: QuerySet(Total).exclude(name="hidden"))
+    (file, warning), (whole, quiet) = dump(), dump("--all")
+    assert f"but not all rows of {_TOTAL}." in warning
+    _flush()
+    assert f"the rows of {_TOTAL} are not known" in _load(file)
+    _flush()
+    assert (quiet, _load(whole)) == ("", "")
+
+
+@on_sqlite
+@pytest.mark.usefixtures("projected")
+@pytest.mark.parametrize("was_empty", [False, True])
+def test_rows_that_outlast_flush_are_reported_by_the_load(dump, was_empty):
+    if was_empty:
+        Total.objects.all().delete()
+    file, _ = dump()
+    _flush()
+    Total.objects.create(name="later")  # as in the table of an unmanaged model
+    assert f"the rows of {_TOTAL} are not known" in _load(file)
+
+
+@on_postgres
+@pytest.mark.usefixtures("projected")
+def test_rows_that_row_security_hides_are_missed_by_dump_and_load(dump):
+    sql(f"ALTER TABLE {_TOTAL} ENABLE ROW LEVEL SECURITY")
+    sql("SET ROLE pg_read_all_data")
+    file, warning = dump()
+    sql("RESET ROLE")
+    assert f"but not all rows of {_TOTAL}." in warning
+    _flush()
+    assert f"the rows of {_TOTAL} are not known" in _load(file)
 
 
 @on_postgres
@@ -236,7 +282,7 @@ def test_the_tables_of_other_schemas_count_too(dump):
     sql("CREATE SCHEMA audit")
     for number in range(12):
         sql(f"CREATE TABLE audit.t{number:02} AS SELECT 1 AS n")
-    assert "audit.t08, audit.t09 and 2 more tables" in dump()[1]
+    assert "audit.t08, audit.t09 and 2 more." in dump()[1]
 
 
 @on_sqlite
@@ -253,13 +299,13 @@ def test_the_warnings_need_no_recorded_tables(migrated, dump, origin):
         assert warning == ""
         call_command("migrate", "bridge", verbosity=0)
         _flush()
-        assert "without a list of the tables" in _load(old)
+        assert "the rows of the tables are not known" in _load(old)
         assert _suspicions(partitions=2) == []
     Total.objects.create(name="all")
     (file, warning), (whole, quiet) = dump("bridge", "django.Applied"), dump()
-    assert f"offsets of projection totals, but not {_TOTAL}." in warning
+    assert f"offsets of projection totals, but not all rows of {_TOTAL}." in warning
     _flush()
-    assert f"offsets were loaded without {_TOTAL}." in _load(file)
+    assert f"the rows of {_TOTAL} are not known" in _load(file)
     _flush()
     assert (quiet, _load(whole)) == ("", "")
 

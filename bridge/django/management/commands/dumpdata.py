@@ -11,7 +11,7 @@ from django.db.migrations.loader import MigrationLoader
 from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
 from bridge.django.management.extending import extended_command
-from bridge.django.partial_dumps import dump_warnings
+from bridge.django.partial_dumps import checked_dump
 from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
 from bridge.django.snapshot import consistent_reads
 
@@ -39,15 +39,17 @@ class _ConsistentDump(BaseCommand):
             if (not labels or _is_named(model, labels)) and not _is_named(model, excluded)
         }
         watched = [model for model in _PROGRESS if has_projections and model in dumped]
+        all_rows = bool(options.get("use_base_manager"))
+        checks = checked_dump(alias, dumped if has_projections else (), all_rows=all_rows)
         try:
-            with consistent_reads(connections[alias], watched):
+            with consistent_reads(connections[alias], watched), checks as warnings:
                 output = super().handle(*labels, **options)
         except Error as e:
             if options.get("traceback"):
                 raise
             raise CommandError(f"Unable to serialize database: {e}") from e
 
-        for warning in dump_warnings(alias, dumped) if has_projections else ():
+        for warning in warnings:
             self.stderr.write(f"Warning: {warning}", self.style.WARNING)
         return output
 
