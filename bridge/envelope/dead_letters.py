@@ -8,7 +8,7 @@ from bridge.core.model.parking import ParkingChange
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.event_copies import copy_records
-from bridge.envelope.headers import APPENDED_HEADER_BYTES, HeaderFactory, unreserved_metadata
+from bridge.envelope.headers import APPENDED_HEADER_BYTES, HeaderFactory
 from bridge.envelope.parked_codec import (
     discarded_key,
     encode_entity,
@@ -19,6 +19,7 @@ from bridge.envelope.parked_codec import (
     truncate_text,
 )
 from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts, exact_size, mark_late
+from bridge.envelope.user_headers import with_user_headers
 from bridge.errors import shortened
 
 __all__ = ["PAYLOAD_HEADER", "REASON_HEADER", "SIZE_HEADER", "ParkingRecords"]
@@ -185,8 +186,9 @@ def _too_long(row: Row, topic: TopicFacts) -> str:
 
 
 def _readable(row: JournalRow) -> JournalRow:
-    """Return the row with valid headers: escaped to Unicode, and without reserved names."""
-    kept = [(_text(n), _text(v)) for n, v in unreserved_metadata(row.metadata)]
+    """Return the row with valid headers: escaped to Unicode, and none of them bridge's own."""
+    row = with_user_headers(row)
+    kept = [(_text(n), _text(v)) for n, v in row.metadata]
     return row._replace(
         persistence_id=_text(row.persistence_id),
         tags=tuple(_text(tag) for tag in row.tags),

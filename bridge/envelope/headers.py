@@ -17,6 +17,7 @@ from bridge.envelope.record_bytes import VARINTS, SmallKeyCache, framed
 
 __all__ = [
     "APPENDED_HEADER_BYTES",
+    "CONTENT_TYPE_HEADER",
     "DEFAULT_EVENT_TYPE",
     "DIGEST_HEADER",
     "FORMAT_HEADER",
@@ -34,9 +35,9 @@ __all__ = [
     "Kind",
     "ReservedHeaderError",
     "encode_nul_values",
+    "is_own_header",
     "is_reserved",
     "time_text",
-    "unreserved_metadata",
 ]
 
 Header = tuple[str, str | bytes | None]
@@ -51,6 +52,8 @@ non-negative murmur2 hash, the headers, and an upper bound on the headers' encod
 
 LATE_HEADER = ("bridge_late", "true")
 """Marks a record that is out of order within its entity."""
+
+CONTENT_TYPE_HEADER = "content-type"
 
 FORMAT_HEADER = "bridge_format"
 """Names the format of a record that may differ from the stored event; absent from raw records."""
@@ -90,6 +93,10 @@ _MAX_KIND_BYTES = 2_000
 _MAX_NAMES = 64
 _HAS_NUL = attrgetter("has_nul")
 _OWN_PREFIXES = ("ce_", "bridge_")
+_OWN_ATTRIBUTES = frozenset(
+    {"ce_specversion", "ce_id", "ce_source", "ce_type", "ce_subject", "ce_time"}
+    | {"ce_sequence", "ce_partitionkey", "ce_tags"}
+)
 _DAY_MS = 86_400_000
 _EPOCH_ORDINAL = date(1970, 1, 1).toordinal()
 _MIN_MS = (date.min.toordinal() - _EPOCH_ORDINAL) * _DAY_MS
@@ -97,7 +104,7 @@ _MAX_MS = (date.max.toordinal() - _EPOCH_ORDINAL + 1) * _DAY_MS
 
 
 class ReservedHeaderError(ValueError):
-    """An event's metadata uses the name of a header that bridge sets itself."""
+    """An event's metadata has the name of one of bridge's headers; see `with_user_headers`."""
 
 
 class HeaderNameError(ReservedHeaderError):
@@ -276,7 +283,7 @@ class HeaderFactory:
         type_header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
         rest: tuple[tuple[str, str], ...] = (("ce_tags", json.dumps(tags, ensure_ascii=False)),)
         if content_type:
-            rest = (*rest, ("content-type", content_type))
+            rest = (*rest, (CONTENT_TYPE_HEADER, content_type))
         fixed = _framed_size([_SPEC_VERSION, self._source, type_header, *rest])
         middle = _framed_all(*self._source, *type_header, "ce_subject")
         has_nul = "\0" in f"{event_type}{content_type}"
@@ -310,14 +317,9 @@ def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
     return found
 
 
-def unreserved_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Return the metadata without the names that bridge reserves."""
-    return [(name, value) for name, value in metadata if not is_reserved(name)]
-
-
 def _name_size(name: str) -> int:
     """Return the size of a metadata header without its value; raise if the name is not allowed."""
-    if is_reserved(name):
+    if is_own_header(name) or name == CONTENT_TYPE_HEADER:
         raise ReservedHeaderError(name)
     if "\0" in name:
         raise HeaderNameError(repr(name))
@@ -325,8 +327,13 @@ def _name_size(name: str) -> int:
 
 
 def is_reserved(name: str) -> bool:
-    """Return whether bridge itself may write a header of this name."""
-    return name.lower().startswith(_OWN_PREFIXES) or name.lower() == "content-type"
+    """Return whether a header of this name belongs to CloudEvents or to bridge."""
+    return name.lower().startswith(_OWN_PREFIXES) or name.lower() == CONTENT_TYPE_HEADER
+
+
+def is_own_header(name: str) -> bool:
+    """Return whether only bridge may set this header. Some CloudEvents SDKs ignore the case."""
+    return name.lower() in _OWN_ATTRIBUTES or name.lower().startswith("bridge_")
 
 
 @lru_cache(_MAX_KINDS)

@@ -17,11 +17,11 @@ from bridge.envelope.headers import (
     LATE_HEADER,
     HeaderFactory,
     HeaderNameError,
-    ReservedHeaderError,
 )
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.topic_names import TopicNames
+from bridge.envelope.user_headers import all_with_user_headers
 from bridge.errors import shortened
 
 __all__ = ["SEND_TIME", "OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
@@ -195,7 +195,7 @@ class RowEncoder:
         Args:
             topics: the settings of each of the rows' topics, or why the topic cannot be used.
         """
-        return self._encode_each(rows, self._prepare(rows, topics), now_ms)
+        return self._encode_each(all_with_user_headers(rows), self._prepare(rows, topics), now_ms)
 
     def encode_page(
         self,
@@ -204,7 +204,7 @@ class RowEncoder:
         now_ms: int,
     ) -> list[Encoded[OutboundRecord]]:
         """Like `encode`, but return the rows that can be sent in blocks, which is much faster."""
-        prepared = self._prepare(rows, topics)
+        rows, prepared = all_with_user_headers(rows), self._prepare(rows, topics)
         targets = {tags: self._block_target(found, now_ms) for tags, found in prepared.items()}
         encoded: list[Encoded[OutboundRecord]] = []
         for at in range(0, len(rows), self._block_rows):
@@ -340,7 +340,7 @@ class RowEncoder:
             return self._unsendable(row, size, self._limits.size_problem(size, 0))
         try:
             key, key_hash, headers, headers_size = self._headers.envelope(row)
-        except (UnicodeEncodeError, ReservedHeaderError) as e:
+        except (UnicodeEncodeError, HeaderNameError) as e:
             return self._unsendable(row, size, _header_problem(e))
         size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
@@ -375,12 +375,10 @@ class RowEncoder:
         )
 
 
-def _header_problem(error: UnicodeEncodeError | ReservedHeaderError) -> str:
+def _header_problem(error: UnicodeEncodeError | HeaderNameError) -> str:
     if isinstance(error, UnicodeEncodeError):
         return f"it holds text that is not Unicode ({error})"
-    if isinstance(error, HeaderNameError):
-        return f"its metadata has the name {shortened(str(error))}, which holds U+0000"
-    return f"its metadata has the reserved name {shortened(str(error))}"
+    return f"its metadata has the name {shortened(str(error))}, which holds U+0000"
 
 
 def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:

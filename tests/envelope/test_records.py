@@ -168,8 +168,7 @@ def test_room_is_reserved_for_the_late_header() -> None:
         (row(tags=("a\ud800",)), "not Unicode"),
         (row(event_type="\udfff"), "not Unicode"),
         (row(metadata=(("k", "\ud800"),)), "not Unicode"),
-        (row(metadata=(("bridge_late", "true"),)), "reserved name bridge_late"),
-        (row(metadata=(("CE_id", "x"),)), "reserved name CE_id"),
+        (row(metadata=(("a\0", "x"),)), "holds U+0000"),
     ],
 )
 def test_a_row_that_cannot_be_a_record_says_why(event: JournalRow, reason: str) -> None:

@@ -3,11 +3,19 @@
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bridge.core.model.positions import Position, SortKey
 
-__all__ = ["JournalRow", "Page", "RowKey", "UnreadableRow", "new_row", "with_sort_key"]
+__all__ = [
+    "JournalRow",
+    "Page",
+    "RowKey",
+    "UnreadableRow",
+    "new_row",
+    "with_fields",
+    "with_sort_key",
+]
 
 
 class RowKey(NamedTuple):
@@ -85,6 +93,14 @@ def with_sort_key(row: JournalRow, place: SortKey) -> JournalRow:
     """Return the row with another sort key; unlike `_replace`, keep an unreadable row's reason."""
     moved = JournalRow(*row[:-1], place)
     return row.with_values(moved) if isinstance(row, UnreadableRow) else moved
+
+
+def with_fields(row: JournalRow, **fields: Any) -> JournalRow:
+    """Return the row with other values; unlike `_replace`, keep the attributes of a subclass."""
+    changed = row._replace(**fields)
+    if type(row) is not JournalRow:
+        vars(changed).update(vars(row))
+    return changed
 
 
 @dataclass(frozen=True, slots=True)

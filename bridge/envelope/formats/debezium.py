@@ -29,6 +29,7 @@ from bridge.envelope.formats.debezium_expansion import JsonExpander
 from bridge.envelope.headers import Header, is_reserved
 from bridge.envelope.outbound import OutboundRecord
 from bridge.envelope.placed_headers import vacated
+from bridge.envelope.user_headers import header_name
 
 __all__ = ["PAYLOAD_FIELD", "DebeziumFormat", "PlacedColumn", "decode_debezium"]
 
@@ -92,7 +93,7 @@ class DebeziumFormat(RecordFormat):
             names.append("content-type")
             self._added.append(("content-type", CONTENT_TYPE))
         self._taken = [name for name in dict.fromkeys(names) if is_reserved(name)]
-        self._replaced = {placed.column for placed in (*self.headers, *self.envelope)}
+        self._replaced = {header_name(placed.column) for placed in (*self.headers, *self.envelope)}
         self._replaced |= set(names) - set(self._taken)
         is_bare = avro and not self.envelope and avro.has_bare_bytes(self.payload_type.schema)
         layers = {
@@ -127,7 +128,7 @@ class DebeziumFormat(RecordFormat):
         return convert(self.key_converter, self.key_type.schema, typed) or b""
 
     def _headers(self, row: JournalRow, raw: Sequence[Header]) -> list[Header]:
-        columns = dict(row.metadata)
+        columns = _columns(row)
         headers = [header for header in raw if header[0] not in self._replaced]
         if self._taken:
             headers = vacated(headers, self._taken)
@@ -138,7 +139,7 @@ class DebeziumFormat(RecordFormat):
             return None, headers
         if self._unchanged:
             return row.payload, headers
-        schema, typed = self._value(row, dict(row.metadata))
+        schema, typed = self._value(row, _columns(row))
         if self._avro_value is None:
             return convert(self.value_converter, schema, typed), headers
         if typed is None:
@@ -190,8 +191,14 @@ def _header(placed: PlacedColumn, columns: Mapping[str, str]) -> Header:
     return placed.name, text.encode() if "\0" in text else text  # see `encode_nul_values`
 
 
+def _columns(row: JournalRow) -> dict[str, str]:
+    """Return the values that can be placed, by the names that `with_user_headers` gave them."""
+    return dict(row.metadata) | ({"content-type": row.content_type} if row.content_type else {})
+
+
 def _column(placed: PlacedColumn, columns: Mapping[str, str]) -> ConnectValue:
-    return _typed(placed.type, columns.get(placed.column), placed.column, "column_types")
+    text = columns.get(header_name(placed.column))
+    return _typed(placed.type, text, placed.column, "column_types")
 
 
 def _typed(column_type: ColumnType, text: str | None, what: str, setting: str) -> ConnectValue:
