@@ -1,6 +1,7 @@
 """Build the records that park and release events: dead letters and parked-topic state."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import starmap
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.murmur2 import partition_of
@@ -11,9 +12,8 @@ from bridge.envelope.event_copies import copy_records
 from bridge.envelope.headers import APPENDED_HEADER_BYTES, HeaderFactory
 from bridge.envelope.parked_codec import (
     discarded_key,
-    encode_entity,
     encode_request,
-    entity_key,
+    entity_entries,
     persistence_id_bytes,
     request_key,
     truncate_text,
@@ -123,9 +123,10 @@ class ParkingRecords:
         return None
 
     def _state(self, change: ParkingChange) -> Iterator[OutboundRecord]:
-        pid, after = change.persistence_id, change.after
-        yield from (self._entry(entity_key(key), None) for key in change.absorbed)
-        yield self._entry(entity_key(change.key), None if after is None else encode_entity(after))
+        pid, before = change.persistence_id, {one.key: one for one in change.chunked}
+        for key in (*change.absorbed, change.key):
+            after = change.after if key == change.key else None
+            yield from starmap(self._entry, entity_entries(key, before.get(key), after))
         if change.discarded is not None:
             number, request = change.discarded
             yield self._entry(discarded_key(pid, number), encode_request(request))

@@ -1,5 +1,6 @@
 """The keys and values of the compacted topic of parked entities, and the state they build."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
@@ -9,10 +10,9 @@ from bridge.core.model.parking import (
     ParkedEntity,
     ParkingKey,
     ReleaseRequest,
-    Runs,
-    in_runs,
     parking_key,
 )
+from bridge.core.model.runs import RunChunk, RunChunks, Runs, chunk_changes, in_runs
 from bridge.envelope.avro_object import AvroObject, Record
 from bridge.errors import OperatorError
 
@@ -24,6 +24,7 @@ __all__ = [
     "encode_entity",
     "encode_lost",
     "encode_request",
+    "entity_entries",
     "entity_key",
     "is_request",
     "lost_key",
@@ -43,6 +44,7 @@ _REGISTRY_SENTENCE = "it waits for the schema registry, and is released when tha
 
 _REQUEST = AvroObject("release request", "parked-request.avsc")
 _LOST = AvroObject("lost events", "parked-lost.avsc")
+_CHUNK = AvroObject("waiting events", "parked-waiting.avsc")
 _MAX_TEXT = 2_000
 _BEFORE_TYPE = b"\xff"
 """Separates id and aggregate type in a key; UTF-8 never has this byte."""
@@ -94,14 +96,38 @@ def note_key(name: str) -> bytes:
     return b"note/" + name.encode()
 
 
+def entity_entries(
+    key: ParkingKey, before: ParkedEntity | None, after: ParkedEntity | None
+) -> Iterator[tuple[bytes, bytes | None]]:
+    """Yield the keys and values that change an entity's stored state; None is a tombstone.
+
+    A reader that has seen only some of them misses no waiting event.
+
+    Args:
+        before: the stored state. It may be None if it has no chunks.
+    """
+    changed, gone = chunk_changes(
+        before.chunks if before else None, after.chunks if after else None
+    )
+    for chunk in reversed(changed):  # ranges only move to later chunks
+        yield _chunk_key(key, chunk.first), _CHUNK.encode({"numbers": _run_records(chunk.runs)})
+    if not (changed and before and after and before.with_chunks(None) == after.with_chunks(None)):
+        yield entity_key(key), None if after is None else encode_entity(after)
+    yield from ((_chunk_key(key, first), None) for first in gone)
+
+
+def _chunk_key(key: ParkingKey, first: int) -> bytes:
+    return b"waiting/" + _key_bytes(key) + b"/%d" % first
+
+
 def encode_entity(entity: ParkedEntity) -> bytes:
-    """Encode an entity's parked state.
+    """Encode an entity's parked state, without its chunks.
 
     It gets the first schema unless it needs the second, so that older relays can still take over.
     """
     record = {
         "persistence_id": persistence_id_bytes(entity.persistence_id),
-        "waiting": _run_records(entity.waiting),
+        "waiting": _run_records(entity.head),
         "order_from": entity.order_from,
         "reason": truncate_text(entity.reason),
         "parked_at_ms": entity.parked_at_ms,
@@ -142,6 +168,7 @@ class ParkedLedger:
             journal has lost.
         notes: the undecoded notes of commands, by name.
         aggregate_types: all types that have occurred in the keys of `entities`.
+        chunks: those of `entities`, and those whose entity's record has not been read yet.
     """
 
     entities: dict[ParkingKey, ParkedEntity] = field(default_factory=dict)
@@ -150,6 +177,7 @@ class ParkedLedger:
     lost: dict[str, Runs] = field(default_factory=dict)
     notes: dict[str, bytes] = field(default_factory=dict)
     aggregate_types: set[str] = field(default_factory=set, compare=False)
+    chunks: dict[ParkingKey, RunChunks] = field(default_factory=dict, compare=False)
 
     def entities_of(self, persistence_id: str) -> list[ParkedEntity]:
         """Return the parked entities with this id: the whole id, or some of its aggregate types."""
@@ -179,21 +207,34 @@ class ParkedLedger:
             case b"entity":
                 found, type_ = _parse_key(rest)
                 entity = None if value is None else _decode_entity(value)
+                entity = entity and entity.with_chunks(self.chunks.get(found))
                 _put(self.entities, found, entity and replace(entity, aggregate_type=type_))
                 if type_ is not None:
                     self.aggregate_types.add(type_)
+            case b"waiting" if (number := rest.rpartition(b"/")[2]).removeprefix(b"-").isdigit():
+                self._apply_chunk(_parse_key(rest[: -len(number) - 1])[0], int(number), value)
             case b"request":
                 found, type_ = _parse_key(rest)
                 _put(self.requests, found, request and replace(request, aggregate_type=type_))
             case b"note":
                 _put(self.notes, _text(rest), value)
             case b"lost":
-                _put(self.lost, _text(rest), None if value is None else _decode_lost(value))
+                _put(self.lost, _text(rest), None if value is None else _decode_runs(_LOST, value))
             case b"discarded" if (number := rest.rpartition(b"/")[2]).isdigit():
                 pid = rest[: -len(number) - 1]
                 _put(self.discarded, (_text(pid), int(number)), request)
             case _:
                 raise _unknown_key(key)
+
+    def _apply_chunk(self, key: ParkingKey, first: int, value: bytes | None) -> None:
+        chunks = self.chunks.get(key)
+        if runs := () if value is None else _decode_runs(_CHUNK, value):
+            chunks = chunks.put(RunChunk.of(runs)) if chunks else RunChunks((), RunChunk.of(runs))
+        else:
+            chunks = chunks and chunks.without(first)
+        _put(self.chunks, key, chunks)
+        if key in self.entities:
+            self.entities[key] = self.entities[key].with_chunks(chunks)
 
     def add(self, other: "ParkedLedger") -> None:
         """Merge another shard's ledger; shards have no entity in common."""
@@ -203,6 +244,7 @@ class ParkedLedger:
         self.lost |= other.lost
         self.notes |= other.notes
         self.aggregate_types |= other.aggregate_types
+        self.chunks |= other.chunks
 
 
 def _key_bytes(key: ParkingKey) -> bytes:
@@ -239,11 +281,11 @@ def _decode_entity(data: bytes) -> ParkedEntity:
         raise _ENTITY.unreadable(data, e) from e
 
 
-def _decode_lost(data: bytes) -> Runs:
+def _decode_runs(kind: AvroObject, data: bytes) -> Runs:
     try:
-        return _runs(_LOST.decode(data)["numbers"])
+        return _runs(kind.decode(data)["numbers"])
     except _DECODE_ERRORS as e:
-        raise _LOST.unreadable(data, e) from e
+        raise kind.unreadable(data, e) from e
 
 
 def _run_records(runs: Runs) -> list[Record]:

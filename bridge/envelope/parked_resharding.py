@@ -6,10 +6,9 @@ from bridge.core.model.sharding import Shard
 from bridge.envelope.parked_codec import (
     ParkedLedger,
     discarded_key,
-    encode_entity,
     encode_lost,
     encode_request,
-    entity_key,
+    entity_entries,
     lost_key,
     request_key,
 )
@@ -45,10 +44,11 @@ def tombstones_for_moved(
             yield OutboundRecord(topic, partition, key, None, _NOW, [])
 
 
-def _entries(ledger: ParkedLedger) -> Iterator[tuple[bytes, str, bytes]]:
+def _entries(ledger: ParkedLedger) -> Iterator[tuple[bytes, str, bytes | None]]:
     """Yield the key, persistence id and value of each entry in the ledger."""
     for key, entity in ledger.entities.items():
-        yield entity_key(key), entity.persistence_id, encode_entity(entity)
+        for stored_key, value in entity_entries(key, None, entity):
+            yield stored_key, entity.persistence_id, value
     for key, request in ledger.requests.items():
         yield request_key(key), request.persistence_id, encode_request(request)
     for (pid, number), request in ledger.discarded.items():

@@ -9,10 +9,18 @@ In Debezium's outbox table, aggregates of different types can have the same id. 
 separately, each as an entity with an `aggregate_type`.
 """
 
-from bisect import bisect_right
-from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
+
+from bridge.core.model.runs import (
+    MAX_RUNS,
+    ChunkedRuns,
+    RunChunks,
+    Runs,
+    in_runs,
+    with_number,
+    without_first,
+)
 
 __all__ = [
     "MAX_RUNS",
@@ -22,19 +30,11 @@ __all__ = [
     "ParkingKey",
     "ReleaseRequest",
     "Runs",
-    "in_runs",
-    "joined_runs",
     "parking_key",
 ]
 
 ParkingKey = str | tuple[str, str]
 """A persistence id, or a persistence id and an aggregate type."""
-
-Runs = tuple[tuple[int, int], ...]
-"""Sequence numbers of one entity as sorted (first, last) ranges."""
-
-MAX_RUNS = 1_000
-"""Most ranges in one entity's waiting sequence numbers. A release needs them exactly."""
 
 REGISTRY_UNAVAILABLE = "registry-unavailable"
 """The stored reason code of an entity that the relay releases when the schema registry is back."""
@@ -56,7 +56,7 @@ class ParkedEntity:
     """
 
     persistence_id: str
-    waiting: Runs
+    waiting: Runs | ChunkedRuns
     order_from: int
     reason: str
     parked_at_ms: int
@@ -69,14 +69,24 @@ class ParkedEntity:
         return parking_key(self.persistence_id, self.aggregate_type)
 
     @property
+    def head(self) -> Runs:
+        """The lowest waiting numbers, which the entity's own record holds."""
+        return self.waiting.head if isinstance(self.waiting, ChunkedRuns) else self.waiting
+
+    @property
+    def chunks(self) -> RunChunks | None:
+        """The other waiting numbers, if there are any."""
+        return self.waiting.chunks if isinstance(self.waiting, ChunkedRuns) else None
+
+    @property
     def first(self) -> int:
         """The lowest waiting sequence number, which is released first."""
-        return self.waiting[0][0]
+        return self.head[0][0]
 
     @property
     def last(self) -> int:
         """The highest waiting sequence number."""
-        return self.waiting[-1][1]
+        return self.chunks.last.last if self.chunks else self.head[-1][1]
 
     @property
     def count(self) -> int:
@@ -91,13 +101,16 @@ class ParkedEntity:
         """Return the entity with one more waiting event."""
         if self.holds(sequence_nr):
             return self
-        return replace(self, waiting=joined_runs([*self.waiting, (sequence_nr, sequence_nr)]))
+        return replace(self, waiting=with_number(self.waiting, sequence_nr))
 
     def without_first(self) -> "ParkedEntity | None":
         """Return the entity without its first waiting event; None if that was the only one."""
-        (first, last), *others = self.waiting
-        runs = others if first == last else [(first + 1, last), *others]
-        return replace(self, waiting=tuple(runs)) if runs else None
+        runs = without_first(self.waiting)
+        return replace(self, waiting=runs) if runs else None
+
+    def with_chunks(self, chunks: RunChunks | None) -> "ParkedEntity":
+        """Return the entity with other chunks after its `head`."""
+        return replace(self, waiting=ChunkedRuns(self.head, chunks) if chunks else self.head)
 
     def because(self, reason: str, code: str | None = None) -> "ParkedEntity":
         """Return the entity with another reason."""
@@ -141,6 +154,7 @@ class ParkingChange(NamedTuple):
         discarded: the sequence number that the step discards, and the request to do so.
         aggregate_type: as in the entity.
         absorbed: the entities of the same id that the step merges into this one.
+        chunked: the entity and the absorbed ones before the step, if they had chunks.
     """
 
     persistence_id: str
@@ -150,6 +164,7 @@ class ParkingChange(NamedTuple):
     discarded: tuple[int, ReleaseRequest] | None = None
     aggregate_type: str | None = None
     absorbed: tuple[ParkingKey, ...] = ()
+    chunked: tuple[ParkedEntity, ...] = ()
 
     @property
     def key(self) -> ParkingKey:
@@ -160,24 +175,3 @@ class ParkingChange(NamedTuple):
 def parking_key(persistence_id: str, aggregate_type: str | None) -> ParkingKey:
     """Return the key of a parked entity."""
     return persistence_id if aggregate_type is None else (persistence_id, aggregate_type)
-
-
-def joined_runs(ranges: Iterable[tuple[int, int]]) -> Runs:
-    """Sort disjoint ranges, and join adjacent ones."""
-    runs: list[tuple[int, int]] = []
-    for first, last in sorted(ranges):
-        if runs and runs[-1][1] + 1 == first:
-            runs[-1] = (runs[-1][0], last)
-        else:
-            runs.append((first, last))
-    return tuple(runs)
-
-
-def in_runs(runs: Runs, sequence_nr: int) -> bool:
-    """Return whether one of the ranges contains the sequence number."""
-    i = bisect_right(runs, sequence_nr, key=_first_of) - 1
-    return i >= 0 and sequence_nr <= runs[i][1]
-
-
-def _first_of(run: Sequence[int]) -> int:
-    return run[0]

@@ -4,16 +4,10 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Generic, Protocol, TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.core.model.parking import (
-    MAX_RUNS,
-    ParkedEntity,
-    ParkingChange,
-    ParkingKey,
-    ReleaseRequest,
-    joined_runs,
-)
+from bridge.core.model.parking import ParkedEntity, ParkingChange, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.runs import chunked, joined_runs
 from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.settings import RelaySettings
@@ -123,7 +117,7 @@ class ParkedEntities(Generic[R]):
         late += [] if apart else [one.last + 1 for one in parts]
         return ParkedEntity(
             pid,
-            joined_runs(run for one in parts for run in one.waiting),
+            chunked(joined_runs(run for one in parts for run in one.waiting)),
             max(late, default=parts[0].order_from),
             parts[0].reason,
             min(one.parked_at_ms for one in parts),
@@ -143,6 +137,7 @@ class ParkedEntities(Generic[R]):
             entity = entity.because(*reason)
         absorbed = sorted(self.keys.get(pid, set()) - {pid}) if type_ is None else ()
         change = ParkingChange(pid, entity, aggregate_type=type_, absorbed=tuple(absorbed))
+        change = self._with_chunked(change)
         problem = self._over_limit(known, entity)
         parked = row._replace(problem=problem) if problem else self._encoder.park(row, change)
         if parked.problem is None:
@@ -225,8 +220,13 @@ class ParkedEntities(Generic[R]):
     def _step(
         self, row: EncodedRow[R] | None, change: ParkingChange, position: Position
     ) -> BatchStep[R]:
+        change = self._with_chunked(change)
         self._apply(change)
         return BatchStep(self._encoder.release(row, change), position, position, change)
+
+    def _with_chunked(self, change: ParkingChange) -> ParkingChange:
+        before = map(self.entities.get, (change.key, *change.absorbed))
+        return change._replace(chunked=tuple(one for one in before if one and one.chunks))
 
     def _stuck(self, entity: ParkedEntity, read: ParkedRead[R]) -> ParkedEntity:
         """Return the entity with the reason why its first waiting event was not released."""
@@ -239,9 +239,6 @@ class ParkedEntities(Generic[R]):
     def _over_limit(self, known: ParkedEntity | None, entity: ParkedEntity) -> str | None:
         if known is None and len(self.entities) >= self._limit:
             return f"{entity.reason}; {self._limit} entities are parked already, which is the limit"
-        if len(entity.waiting) > MAX_RUNS:
-            pid = entity.persistence_id
-            return f"the waiting events of {pid!r} have more than {MAX_RUNS} sequence number gaps"
         return None
 
     def _apply(self, change: ParkingChange) -> None:

@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from bridge.core.model.parking import MAX_RUNS, ParkedEntity, ParkingChange, ReleaseRequest
+from bridge.core.model.parking import ParkedEntity, ParkingChange, ReleaseRequest
 from bridge.core.model.positions import SequencePosition
+from bridge.core.model.runs import MAX_RUNS
 from bridge.core.relay.effects import (
     CheckTopics,
     Effect,
@@ -288,12 +289,20 @@ def test_late_events_are_sorted_among_waiting_ones_or_marked() -> None:
     assert harness.sent[7:] == ["e/4 late", "e/7", "e/8", "e/9"]
 
 
+def test_an_entity_with_any_number_of_gaps_does_not_stop_the_others() -> None:
+    many = _parked(*((2 * n, 2 * n) for n in range(1, MAX_RUNS + 1)))
+    harness = _harness().start(committed(5), parked=[many])
+    play = _Play(harness)
+    play.pages = [page(row(6, nr=5_000), row(7, nr=5_002), row(8, "f", 1))]
+    assert play.run() is None
+    assert harness.sent[-1] == "f/1"
+    assert harness.machine.accumulator.parked["e"].count == MAX_RUNS + 2
+
+
 def test_a_parking_limit_or_oversized_dead_letter_stops_after_the_earlier_rows() -> None:
     one = _parked((1, 1), pid="d")
-    many = _parked(*((2 * n, 2 * n) for n in range(1, MAX_RUNS + 1)))
     cases: list[tuple[dict[str, Any], list[ParkedEntity], Row, str]] = [
         ({"max_parked": 1}, [one], row(1, problem=_POISON), "1 entities are parked already"),
-        ({}, [many], row(1, nr=2 * MAX_RUNS + 2), "sequence number gaps"),
         ({}, [], row(1, problem=HOPELESS), HOPELESS),
     ]
     for settings, parked, last, said in cases:
