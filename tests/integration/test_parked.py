@@ -242,8 +242,8 @@ def _event(pid: str, nr: int, padding: int) -> Event:
 
 
 def _spoil(stage: Stage, *numbers: int, fixed: bool = False) -> None:
-    """Add an invalid metadata key to events, or remove it."""
-    metadata = "{}" if fixed else '{"ce_id": "x"}'
+    """Give events metadata over `relay.max_metadata_bytes`, or remove it."""
+    metadata = json.dumps({} if fixed else {"padding": "x" * 1_100_000})
     with stage.connect() as connection:
         connection.execute(
             "UPDATE bridge_events SET metadata = %s WHERE sequence_nr = ANY (%s)",
