@@ -1,7 +1,8 @@
 """Complete copies of parked events, for journals that cannot read an event a second time.
 
 A copy follows its dead letter in the same topic and transaction. It is one line of JSON and then
-the payload, cut into as many records as the topic's size limit requires.
+the payload, cut into as many records as the topic's size limit requires. The line's member
+``original`` is the row as it was read. Versions before 0.4.0 neither write nor read it.
 """
 
 import json
@@ -9,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from bridge.core.model.murmur2 import partition_of
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow, original_of, with_original
 from bridge.envelope.headers import APPENDED_HEADER_BYTES
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts
@@ -76,6 +77,8 @@ def _encoded(row: JournalRow) -> bytes:
     }
     if isinstance(row, UnreadableRow):
         fields |= {"reason": row.reason, "tags_known": row.tags_known}
+    if (original := original_of(row)) is not None:
+        fields["original"] = original
     return json.dumps(fields).encode() + b"\n" + (row.payload or b"")
 
 
@@ -93,6 +96,6 @@ def _decoded(data: bytes) -> JournalRow:
         tuple(map(tuple, fields["metadata"])),
         (),
     )
-    if "reason" not in fields:
-        return row
-    return UnreadableRow.of(row, fields["reason"], tags_known=fields["tags_known"])
+    if "reason" in fields:
+        row = UnreadableRow.of(row, fields["reason"], tags_known=fields["tags_known"])
+    return with_original(row, fields.get("original"))

@@ -38,6 +38,7 @@ SEND_TIME = 0
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
 _TAGS = attrgetter("tags")
+_NO_TOPIC = "it has no topic, because `columns.tags_column` is NULL or empty in its row"
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +152,7 @@ class RowEncoder:
         event_times: give records the event time as their timestamp, not the time of publishing.
         formatter: rewrites the raw records; None publishes them as they are.
         block_rows: the size of a block. One unusual row makes so many take the slow path.
+        needs_topic: a row without tags cannot be sent, unless `names` excludes the empty tag.
     """
 
     def __init__(
@@ -164,7 +166,9 @@ class RowEncoder:
         event_times: bool = True,
         formatter: Formatter | None = None,
         block_rows: int = 250,
+        needs_topic: bool = False,
     ) -> None:
+        self._needs_topic = needs_topic and not names.routes(()) and names.of_tag("") is not None
         self._block_rows = block_rows
         self._formatter = formatter
         self._event_times = event_times
@@ -314,6 +318,8 @@ class RowEncoder:
         """Return the topics of these tags, or why one of them cannot be used."""
         if problem := self._tags_problem(tags):
             return problem if self._names.routes(tags) else ()
+        if self._needs_topic and not tags:
+            return _NO_TOPIC
         targets = []
         for name in self._names.of_tags(tags):
             # Only unreadable rows have topics that were not looked up.

@@ -71,6 +71,7 @@ class RelayActivity(ShardObserver):
         self._duplicates = counter("duplicates_dropped", "Rows dropped as duplicates.")
         self._fenced = counter("fenced", "Times that the producer was fenced.")
         self._dead_letters = counter("dead_letters", "Events parked.")
+        self._missing = counter("backfill_rows_missing", "Rows gone before the backfill read them.")
         self._switchovers = counter("database_switchovers", "Proven switch-overs passed.")
         self._latency = histogram(
             "end_to_end_latency_seconds",
@@ -85,6 +86,7 @@ class RelayActivity(ShardObserver):
             for metric in (self._late, self._duplicates, self._fenced, self._dead_letters):
                 metric.labels(journal, shard)
             self._switchovers.labels(journal, shard)
+            self._missing.labels(journal, shard)
             for outcome in ("committed", "failed"):
                 self._transactions.labels(journal, shard, outcome)
             for outcome in ("filled", "expired"):
@@ -126,6 +128,9 @@ class RelayActivity(ShardObserver):
             self._transactions.labels(self._journal, shard, "failed").inc()
         if failure.verdict is Verdict.FENCED:
             self._fenced.labels(self._journal, shard).inc()
+
+    def rows_missing(self, shard: int, count: int) -> None:
+        self._missing.labels(self._journal, shard).inc(count)
 
     def switched_over(self, shard: int) -> None:
         self._switchovers.labels(self._journal, shard).inc()

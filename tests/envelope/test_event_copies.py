@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core.model.parking import ParkedEntity, ParkingChange
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow, original_of, with_original
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.event_copies import copied_number, copied_rows, copy_records
@@ -63,3 +63,25 @@ def test_a_copy_without_its_first_record_is_left_out():
     first, second = (JournalRow("a", n, b"x" * 900, (), 0, None, None, (), ()) for n in (1, 2))
     records = [*copy_records(first, _TOPIC)[1:], *copy_records(second, _TOPIC)]
     assert list(copied_rows(_consumed(records))) == [second]
+
+
+@pytest.mark.parametrize("unreadable", [False, True])
+def test_a_copy_keeps_the_row_as_it_was_read(unreadable):
+    row, original = JournalRow("a", 1, None, (), 0, None, None, (), ()), {"values": ["\udcff\n"]}
+    row = with_original(UnreadableRow.of(row, "why") if unreadable else row, original)
+    [copy] = copied_rows(_consumed(copy_records(row, _TOPIC)))
+    assert (copy, type(copy), original_of(copy)) == (row, type(row), original)
+
+
+def test_a_copy_that_version_0_3_0_wrote_is_replayed_as_it_was_mapped():
+    value = (
+        b'{"persistence_id": "a", "sequence_nr": 7, "tags": ["t"], "timestamp_ms": 5, '
+        b'"event_type": "Placed", "content_type": "application/json", '
+        b'"metadata": [["id", "e1"]], "has_payload": true}\n{"n": 1}'
+    )
+    [copy] = copied_rows([({"bridge_dlq_copy": b"7/1/1"}, value)])
+    metadata = (("id", "e1"),)
+    assert copy == ("a", 7, b'{"n": 1}', ("t",), 5, "Placed", "application/json", metadata, ())
+    assert original_of(copy) is None
+    [again] = copy_records(with_original(copy, {"format": "x"}), _TOPIC)
+    assert again.value == value.replace(b"true}", b'true, "original": {"format": "x"}}')

@@ -310,3 +310,23 @@ def test_only_the_rows_near_an_unsendable_one_stay_outside_blocks(odd):
     near = [EncodedRow, EncodedRow] if alone.problem else [EncodedBlock]
     assert list(map(type, page)) == [EncodedBlock, *near, EncodedBlock]
     assert single_rows(page) == encoder.encode(rows, _TOPICS, _NOW_MS)
+
+
+@pytest.mark.parametrize(
+    ("needs_topic", "routing", "tags", "is_parked"),
+    [
+        (True, {}, (), True),
+        (True, {"exclude": ("a",)}, (), True),
+        (True, {"exclude": ("a",)}, ("a",), False),
+        (True, {"exclude": ("",)}, (), False),
+        (True, {"include": ("a",)}, (), False),
+        (False, {}, (), False),
+    ],
+)
+def test_an_outbox_row_without_a_topic_is_parked_unless_the_routing_leaves_it_out(
+    needs_topic: bool, routing: dict[str, tuple[str, ...]], tags: tuple[str, ...], is_parked: bool
+) -> None:
+    names = TopicNames(app="shop", journal="orders", template="{tag}", **routing)
+    encoder = RowEncoder(names, "/shop", needs_topic=needs_topic)
+    [encoded] = single_rows(encoder.encode_page([row(tags=tags)], {}, 0))
+    assert (encoded.records, "no topic" in (encoded.problem or "")) == ((), is_parked)

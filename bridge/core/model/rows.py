@@ -1,6 +1,6 @@
 """Rows and pages as journal readers return them."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
@@ -8,12 +8,16 @@ from typing import Any, NamedTuple
 from bridge.core.model.positions import Position, SortKey
 
 __all__ = [
+    "CopiedRow",
     "JournalRow",
+    "Original",
     "Page",
     "RowKey",
     "UnreadableRow",
     "new_row",
+    "original_of",
     "with_fields",
+    "with_original",
     "with_sort_key",
 ]
 
@@ -57,7 +61,17 @@ new_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, Jou
 """Creates a row from all its fields, twice as fast as a named tuple's own constructor."""
 
 
-class UnreadableRow(JournalRow):
+Original = Mapping[str, Any]
+"""A row as it was read, before `columns` applied: a JSON object that its backend defines."""
+
+
+class CopiedRow(JournalRow):
+    """An event with the row that it was made from, for its copy in the dead-letter topic."""
+
+    original: Original | None = None
+
+
+class UnreadableRow(CopiedRow):
     """An event that cannot be published as stored; its fields hold what could be read of it.
 
     Attributes:
@@ -95,6 +109,20 @@ def with_sort_key(row: JournalRow, place: SortKey) -> JournalRow:
     return row.with_values(moved) if isinstance(row, UnreadableRow) else moved
 
 
+def original_of(row: JournalRow) -> Original | None:
+    """Return the row that an event was made from, if it has been kept."""
+    return row.original if isinstance(row, CopiedRow) else None
+
+
+def with_original(row: JournalRow, original: Original | None) -> JournalRow:
+    """Return the event with the row that it was made from."""
+    if original is None:
+        return row
+    copied = row.with_values(row) if isinstance(row, UnreadableRow) else CopiedRow(*row)
+    copied.original = original
+    return copied
+
+
 def with_fields(row: JournalRow, **fields: Any) -> JournalRow:
     """Return the row with other values; unlike `_replace`, keep the attributes of a subclass."""
     changed = row._replace(**fields)
@@ -122,6 +150,10 @@ class Page:
         blocked: why some events cannot be published without an operator; None if all can.
         skipped: the number of other shards' rows that the reader has left out.
         log: `JournalIdentity.log` for a cursor at `end`. Required only if `end` may be committed.
+        missing: how many rows that `bridge init` listed for this part of the backfill are gone.
+        repeated: the keys of the rows that were left out, because an earlier event has their key.
+        originals: returns the `Original` of some of `rows`, by sequence number, if it is still
+            known. Any thread may call it; it raises as a read does.
     """
 
     rows: Sequence[JournalRow]
@@ -136,3 +168,6 @@ class Page:
     blocked: str | None = None
     skipped: int = 0
     log: str | None = None
+    missing: int = 0
+    repeated: Sequence[RowKey] = ()
+    originals: Callable[[Sequence[JournalRow]], Mapping[int, Original]] | None = None

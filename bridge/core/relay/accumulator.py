@@ -46,6 +46,7 @@ class Accumulator(Generic[R]):
         self.halt: BridgeError | None = None
         self.duplicates_dropped = 0
         self.late = 0
+        self._repeated: list[RowKey] = []
 
     @property
     def full(self) -> bool:
@@ -56,6 +57,16 @@ class Accumulator(Generic[R]):
     def parked(self) -> Mapping[ParkingKey, ParkedEntity]:
         """The entities that will be parked once the queue is committed."""
         return self._parking.entities
+
+    @property
+    def parked_ids(self) -> frozenset[str]:
+        """The persistence ids of `parked`."""
+        return frozenset(self._parking.keys)
+
+    def take_repeated(self) -> Sequence[RowKey]:
+        """Return the keys of the rows that the last page had as duplicates, once."""
+        repeated, self._repeated = self._repeated, []
+        return repeated
 
     @property
     def parking_counts(self) -> ParkingCounts:
@@ -122,6 +133,8 @@ class Accumulator(Generic[R]):
     def accept(self, page: PageRead[R]) -> None:
         """Queue the rows of a page, up to the first that must not be published."""
         steps: list[BatchStep[R]] = []
+        self._repeated = []
+        self.duplicates_dropped += len(page.repeated)
         for encoded in page.rows:
             if isinstance(encoded, EncodedBlock):
                 self._accept_block(encoded, page, steps)
@@ -201,6 +214,7 @@ class Accumulator(Generic[R]):
     ) -> BatchStep[R] | None:
         if self._parking.holds(row) or result is DedupeResult.DUPLICATE:
             self.duplicates_dropped += 1
+            self._repeated.append(RowKey(row.persistence_id, row.sequence_nr))
             return None
         entity = self._parking.blocking(row)
         if entity is not None and row.sequence_nr < entity.last and result is DedupeResult.NEXT:
@@ -233,7 +247,8 @@ class Accumulator(Generic[R]):
     def _unsendable(self, problem: str) -> OperatorError:
         return OperatorError(
             f"journal {self._settings.journal}: {problem}",
-            "correct the event in the journal, or the topic's limits; "
+            "correct the configuration, the topic's limits or, unless it is read from a log, the "
+            "event in the journal; for parked entities, see `bridge dlq list`; "
             "nothing was skipped, everything before it is published",
             code="event-unsendable",
         )

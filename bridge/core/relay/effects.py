@@ -3,7 +3,7 @@
 The names of the effects and of the verdicts appear in the log event ``failed``.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Generic, TypeVar
@@ -106,11 +106,15 @@ class ReadPage:
     """Read and encode the rows after `position`.
 
     With `settle`, the resulting position must be safe to commit even if there are no rows.
+
+    Attributes:
+        parked: the persistence ids that are parked once all earlier pages are committed.
     """
 
     generation: int
     position: Position
     settle: bool
+    parked: frozenset[str] = field(default=frozenset(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,11 +223,16 @@ class Attached:
             that lost nothing, its timeline differs from the cursor's.
         position: the position to read from.
         recent: the last events published before `position`, oldest first; seeds the dedupe window.
+        remap: makes the events of copies from their originals again, by the present `columns`.
+            Any thread may call it; it raises as a read does.
     """
 
     identity: JournalIdentity
     position: Position
     recent: Sequence[RowKey]
+    remap: Callable[[Sequence[JournalRow]], Sequence[JournalRow]] | None = field(
+        default=None, compare=False
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +260,7 @@ class PageRead(Generic[R]):
         batch_bytes: the largest record batch that all these topics accept.
         read_at_ms: the time of the read, in Unix ms.
         passed: the number of skipped rows, which this relay does not publish.
-        late, stalled, rests, checkpoint, pending, blocked, log: as in `Page`.
+        late, stalled, rests, checkpoint, pending, blocked, log, missing, repeated: as in `Page`.
     """
 
     rows: Sequence[Encoded[R]]
@@ -269,6 +278,8 @@ class PageRead(Generic[R]):
     pending: bool = False
     blocked: str | None = None
     log: str | None = None
+    missing: int = 0
+    repeated: Sequence[RowKey] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -348,7 +348,8 @@ class RelayMachine(Generic[R]):
         if not reads:
             return None
         position = self._read_position or cursor.position
-        return ReadPage(self._generation, position, self._is_idle(now_ms))
+        parked = self.accumulator.parked_ids
+        return ReadPage(self._generation, position, self._is_idle(now_ms), parked)
 
     def _has_read_enough(self) -> bool:
         releasing = self._releases.first(self.accumulator.parked) is not None

@@ -1,6 +1,7 @@
 """A shard's parked entities, the steps that park and release them, and open release requests."""
 
 from collections.abc import Container, Iterable, Sequence
+from dataclasses import replace
 from typing import Generic, Protocol, TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
@@ -152,6 +153,7 @@ class ParkedEntities(Generic[R]):
         """Return the steps that release the rows read, up to the first that cannot be sent."""
         entity: ParkedEntity | None = self.entities[request.key]
         steps: list[BatchStep[R]] = []
+        read = replace(read, rows=[self._in_turn(row, request.persistence_id) for row in read.rows])
         if request.discard is not None and entity is not None:
             if request.discard > entity.first:
                 return [self.answer(request, entity, position)]
@@ -175,6 +177,15 @@ class ParkedEntities(Generic[R]):
     ) -> BatchStep[R]:
         """Return the step that completes a request and sets the entity's state to `entity`."""
         return self._step(None, _releasing(request, entity)._replace(answered=request), position)
+
+    def _in_turn(self, row: EncodedRow[R], parked_as: str) -> EncodedRow[R]:
+        """Hold back a row that `columns` now gives to an entity with earlier waiting events."""
+        pid, number = row.persistence_id, row.sequence_nr
+        keys = () if pid == parked_as or row.problem else self.keys.get(pid, ())
+        if all(self.entities[key].first > number for key in keys):
+            return row
+        why = f"event {number} now has the key {pid!r}, which is parked; replay that first"
+        return row._replace(problem=why)
 
     def _type_of(self, row: EncodedRow[R]) -> str | None:
         """Return the row's aggregate type, if it has exactly one, which is parked separately."""
@@ -210,8 +221,9 @@ class ParkedEntities(Generic[R]):
         steps: list[BatchStep[R]],
     ) -> ParkedEntity | None:
         left = entity.without_first()
-        # A row whose type or routing has changed goes to a topic that was not held up for it.
+        # If its key, type or routing has changed, later events were not held up for it.
         moved = entity.aggregate_type not in (None, self._type_of(row))
+        moved = moved or row.persistence_id != entity.persistence_id
         if moved or row.sequence_nr < entity.order_from:
             row = self._encoder.mark_late(row)
         steps.append(self._step(row, _releasing(request, left), position))

@@ -10,11 +10,12 @@ that case for as long as it holds the entity.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from itertools import filterfalse
 from operator import itemgetter
 from typing import Protocol
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, Page, RowKey
 
 __all__ = ["DuplicateFilter", "PurgedEvents"]
 
@@ -41,6 +42,18 @@ class DuplicateFilter:
     def __init__(self, purged: PurgedEvents) -> None:
         self._purged = purged
         self._heads: dict[str, int] = {}
+
+    def filtered(self, page: Page) -> Page:
+        """Return the page with the rows that `without` leaves, and the keys of the others.
+
+        The earlier payload is gone, so a repeated row cannot be told from a reused key.
+        """
+        rows = self.without(page.rows)
+        if rows is page.rows:
+            return page
+        kept = {row[:2] for row in rows}
+        repeated = [RowKey(*row[:2]) for row in page.rows if row[:2] not in kept]
+        return replace(page, rows=rows, repeated=repeated)
 
     def without(self, rows: Sequence[JournalRow]) -> Sequence[JournalRow]:
         """Return the rows whose events were not purged before; `rows` itself if none was."""

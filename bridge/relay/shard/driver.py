@@ -27,7 +27,7 @@ from bridge.core.relay.effects import (
 )
 from bridge.core.relay.machine import Phase, RelayMachine
 from bridge.envelope.records import OutboundRecord
-from bridge.errors import BridgeError, UnavailableError
+from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.journals.shared.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
@@ -46,6 +46,8 @@ FENCED_ALARM = 3
 """This many fencings within a minute raise an alarm: two relays are probably competing."""
 
 MINUTE_MS = 60_000
+
+_LOGGED_KEYS = 10
 
 _WORKING = ShardReport(claimed=True, proven=True)
 
@@ -210,6 +212,7 @@ class RelayDriver:
                 publishing = isinstance(effect, Publish)
                 self._observer.failed(self._shard, outcome, in_transaction=publishing)
             case _, PageRead():
+                self._report_left_out(outcome)
                 self._report_stall()
                 self._read_rows = self._read_rows or bool(outcome.rows)
                 if was_running and not self._read_rows:
@@ -292,6 +295,15 @@ class RelayDriver:
         if (dropped, late) != self._reported:
             self._log.warning("rows_out_of_the_ordinary", duplicates_dropped=dropped, late=late)
             self._reported = (dropped, late)
+
+    def _report_left_out(self, page: PageRead[OutboundRecord]) -> None:
+        """Report before the cursor passes the rows: a crash may repeat a report, but lose none."""
+        if page.missing:
+            self._log.error("backfill_rows_missing", rows=page.missing)
+            self._observer.rows_missing(self._shard, page.missing)
+        if keys := [*page.repeated, *self._machine.accumulator.take_repeated()]:
+            first = [f"{shortened(pid)}/{number}" for pid, number in keys[:_LOGGED_KEYS]]
+            self._log.warning("keys_repeated", rows=len(keys), first=first)
 
     def _report_stall(self) -> None:
         stalled = self._machine.stats.stalled

@@ -47,6 +47,9 @@ class ShardObserver:
     def failed(self, shard: int, failure: Failed, *, in_transaction: bool) -> None:
         """Handle a failed effect."""
 
+    def rows_missing(self, shard: int, count: int) -> None:
+        """Handle rows of the backfill that were gone before the shard read them."""
+
     def switched_over(self, shard: int) -> None:
         """Handle a switch-over to a database that provably holds all that the cursor covers."""
 

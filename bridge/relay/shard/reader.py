@@ -1,11 +1,10 @@
 """Performs the state machine's reader effects: reads the shard's rows and encodes them."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
 
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
-from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ParkedEntity, ReleaseRequest
+from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ReleaseRequest
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import Encoded, single_rows
@@ -35,16 +34,13 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restore_digests import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
-from bridge.relay.shard.ports import EventCopies, RowFilter, StateReaders, failed
+from bridge.relay.shard.parked_copies import copied_page, with_originals, within_shard
+from bridge.relay.shard.ports import RowFilter, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.topic_watch import TopicObservation, TopicWatch
 
 __all__ = ["ShardOutput", "ShardReader"]
-
-_COPIED_PAGE_BYTES = 8_388_608
-_COPIED_ROW_BYTES = 1_000
-"""Counted for a copied event in addition to its payload."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +115,7 @@ class ShardReader:
         self._watch = TopicWatch(self._observe, runtime)
         self._wall_ms = runtime.wall_ms
         self._row_filter = row_filter
+        self._remap: Callable[[Sequence[JournalRow]], Sequence[JournalRow]] | None = None
 
     @property
     def registry_outage(self) -> BridgeError | None:
@@ -130,7 +127,9 @@ class ShardReader:
         try:
             match effect:
                 case AttachJournal():
-                    return self._attach(effect)
+                    attached = self._attach(effect)
+                    self._remap = attached.remap
+                    return attached
                 case CheckTopics():
                     return self._check_topics(effect)
                 case ReadPage():
@@ -264,11 +263,16 @@ class ShardReader:
         if self._row_filter is not None:
             rows = self._row_filter.filter_rows(single_rows(rows))
             kept = len(rows)
+        if page.originals is not None:
+            rows = with_originals(rows, effect.parked, page.originals)
+        # Re-anchoring reads published rows again, which the application may have deleted since.
+        missing = page.missing if self._row_filter is None else 0
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
             passed=page.skipped + len(page.rows) - kept, late=page.late,
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
-            pending=page.pending, blocked=page.blocked, log=page.log,
+            pending=page.pending, blocked=page.blocked, log=page.log, missing=missing,
+            repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],
         )  # fmt: skip
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:
@@ -277,7 +281,9 @@ class ShardReader:
         more, problem = False, None
         try:
             if self._copies is not None:
-                found, more = _copied_page(self._copies, effect)
+                found, more = copied_page(self._copies, effect)
+                if self._remap is not None:
+                    found = [within_shard(row, self._shard) for row in self._remap(found)]
             else:
                 found, more = self._journal.read_entity(
                     entity.persistence_id, entity.first, entity.last
@@ -286,30 +292,6 @@ class ShardReader:
             problem = e.what
         rows, topics, batch_bytes = self._output.encode(found, self._wall_ms())
         return ParkedRead(single_rows(rows), more, problem, topics, batch_bytes)
-
-
-def _copied_page(copies: EventCopies, effect: ReadParked) -> tuple[list[JournalRow], bool]:
-    """Return a page of an entity's waiting events from their copies, and whether more follow."""
-    entity = effect.entity
-    waiting: dict[int, JournalRow] = {}
-    room = _COPIED_PAGE_BYTES
-    for row in chain(copies.events(entity.persistence_id, entity.first), effect.uncommitted):
-        if entity.holds(row.sequence_nr):
-            waiting[row.sequence_nr] = row
-            room -= len(row.payload or b"") + _COPIED_ROW_BYTES
-            if room < 0:
-                break
-    page: list[JournalRow] = []
-    rest: ParkedEntity | None = entity
-    while rest is not None and rest.first in waiting:
-        page.append(waiting[rest.first])
-        rest = rest.without_first()
-    if not page:
-        event = f"{entity.persistence_id!r}/{entity.first}"
-        raise OperatorError(
-            f"the dead-letter topic has lost the only copy of event {event}", code="state-lost"
-        )
-    return page, rest is not None
 
 
 def _own_requests(ledger: ParkedLedger, now_ms: int) -> Iterator[ReleaseRequest]:

@@ -299,6 +299,17 @@ def test_an_entity_with_any_number_of_gaps_does_not_stop_the_others() -> None:
     assert harness.machine.accumulator.parked["e"].count == MAX_RUNS + 2
 
 
+def test_an_event_with_a_new_key_is_released_late_and_after_that_keys_earlier_events() -> None:
+    harness = _harness().start(committed(5), parked=[_parked((4, 4)), _parked((2, 2), pid="f")])
+    play = _Play(harness)
+    play.found = [_found(row(0, "f", 4))]
+    play.ask(_request())
+    assert "replay that first" in harness.machine.accumulator.parked["e"].reason
+    play.found = [_found(row(0, "f", 2)), _found(row(0, "f", 4))]
+    play.ask(_request(pid="f", name="r2"), _request(name="r3"))
+    assert [one for one in harness.sent if one.startswith("f/")] == ["f/2", "f/4 late"]
+
+
 def test_a_parking_limit_or_oversized_dead_letter_stops_after_the_earlier_rows() -> None:
     one = _parked((1, 1), pid="d")
     cases: list[tuple[dict[str, Any], list[ParkedEntity], Row, str]] = [

@@ -28,7 +28,7 @@ from bridge.layouts import reference
 from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 from bridge.logs import get_logger
 
-__all__ = ["Decoder", "Types", "WalRow"]
+__all__ = ["Decoder", "Types", "WalRow", "WholeRow", "table_name"]
 
 Types = tuple[str, ...] | str
 """The SQL type of each column that is read, or why the columns cannot be identified."""
@@ -52,6 +52,8 @@ class WalRow:
         left_out: sizes of the values that are over the limits, by column. They count as NULL.
         size: bytes of the other values, roughly as stored.
         committed_ms: the time of its commit.
+        relation: describes its table; None for a logical decoding message.
+        message: the whole row, if the decoder keeps that; see `Decoder.whole`.
     """
 
     sort_key: tuple[int, int]
@@ -60,6 +62,16 @@ class WalRow:
     left_out: Mapping[str, int]
     size: int
     committed_ms: int = 0
+    relation: RelationMessage | None = None
+    message: bytes | None = None
+
+
+class WholeRow(NamedTuple):
+    """All columns of a row as the server prints them, or the content of a message."""
+
+    relation: RelationMessage | None
+    values: Sequence[bytes | None]
+    committed_ms: int
 
 
 class _Plan(NamedTuple):
@@ -92,11 +104,23 @@ class _Attribute(NamedTuple):
 
 
 class Decoder:
-    """Remembers the description of each relation in one stream."""
+    """Remembers the description of each relation in one stream.
+
+    Args:
+        keeps_rows: keep each whole row that is at most about twice as large as an event may be.
+    """
 
     def __init__(
-        self, conn: Connection[Any], table: JournalTable, names: WalNames, limits: EventLimits
+        self,
+        conn: Connection[Any],
+        table: JournalTable,
+        names: WalNames,
+        limits: EventLimits,
+        *,
+        keeps_rows: bool = False,
     ) -> None:
+        self._kept_bytes = 2 * (limits.payload_bytes + limits.metadata_bytes) + _KEY_BYTES
+        self._keeps_rows = keeps_rows
         self._conn = conn
         self._table = table
         self._names = names
@@ -130,7 +154,8 @@ class Decoder:
         max_bytes = _KEY_BYTES if keys_only else self._max_bytes
         if row.relation == MESSAGES:
             return self._message(sort_key, row, max_bytes)
-        plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
+        relation = self._relations[row.relation]
+        plan = self._plans.get(row.relation) or self._checked_plan(relation)
         if plan is _FOREIGN:
             self._foreign.add(row.relation)
             return None
@@ -143,7 +168,42 @@ class Decoder:
             size = sum(map(len, filter(None, values)))
         for slot in plan.binary:
             size -= len(values[slot] or b"") // 2
-        return WalRow(sort_key, plan.types, values, left_out, size)
+        message = None
+        if (
+            self._keeps_rows
+            and not (keys_only or left_out)
+            and len(row.message) <= self._kept_bytes
+        ):
+            message = bytes(row.message)
+            size = max(size, len(message))
+        return WalRow(sort_key, plan.types, values, left_out, size, 0, relation, message)
+
+    def whole(self, row: WalRow) -> WholeRow | None:
+        """Return all columns of a decoded row; None if they were not kept."""
+        if row.relation is None:
+            return None if row.left_out else WholeRow(None, row.values, row.committed_ms)
+        if row.message is None:
+            return None
+        width = len(row.relation.columns)
+        values, _ = values_of(Insert(row.relation.oid, row.message), range(width), width)
+        return WholeRow(row.relation, values, row.committed_ms)
+
+    def pick(self, sort_key: tuple[int, int], row: WholeRow) -> WalRow:
+        """Return the columns that are read, from a row that belonged to the journal."""
+        relation, size = row.relation, sum(map(len, filter(None, row.values)))
+        if relation is None:
+            types = _TEXT.types if self._prefix else "it was a message, and no row"
+            return WalRow(sort_key, types, [*row.values], _NOTHING, size, row.committed_ms)
+        self.describe(relation)
+        plan = self._plans.get(relation.oid) or self._plan(relation)
+        values: list[bytes | None] = [None] * len(self._columns)
+        for slot, value in zip(plan.slots, row.values, strict=True):
+            if slot is not None:
+                values[slot] = value
+        if plan.names:
+            values[-2:] = plan.names
+        left_out = self._copy_within(values, plan, self._max_bytes)
+        return WalRow(sort_key, plan.types, values, left_out, size, row.committed_ms, relation)
 
     def _message(self, sort_key: tuple[int, int], row: Insert, max_bytes: int) -> WalRow | None:
         content = message_of(row, self._prefix)
@@ -176,13 +236,16 @@ class Decoder:
                 values[slot], left_out[name] = None, size
         return left_out
 
-    def _plan(self, relation: RelationMessage) -> _Plan:
-        logged = [name for name, _ in relation.columns]
+    def _checked_plan(self, relation: RelationMessage) -> _Plan:
         if not self._table.is_pattern:
             self._require_journal(relation)
-        elif not self._is_member(relation, logged):
+        elif not self._is_member(relation, [name for name, _ in relation.columns]):
             self._plans[relation.oid] = _FOREIGN
             return _FOREIGN
+        return self._plan(relation)
+
+    def _plan(self, relation: RelationMessage) -> _Plan:
+        logged = [name for name, _ in relation.columns]
         oids = ",".join(str(oid) for _, oid in relation.columns)
         casts = self._names.statement("cast_types", oids=sql.Literal(f"{{{oids}}}"))
         logged_types = [name for (name,) in self._conn.execute(casts.encode())]
@@ -198,7 +261,9 @@ class Decoder:
             elif name not in computed and not self._may_lack(name, logged, now):
                 had = ", ".join(column.decode(errors="replace") for column in logged)
                 of = (
-                    f"the columns of {_name(relation)}" if self._table.is_pattern else "its columns"
+                    f"the columns of {table_name(relation)}"
+                    if self._table.is_pattern
+                    else "its columns"
                 )
                 problem = f"when rows were written {of} were {had}, without {name}"
             absent = "bytea" if name in self._optional else "text"
@@ -215,7 +280,7 @@ class Decoder:
             return False
         if relation.oid in self._foreign:
             self._foreign.remove(relation.oid)
-            warn_of_renamed(self._table, _name(relation))
+            warn_of_renamed(self._table, table_name(relation))
         return True
 
     def _may_lack(self, name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> bool:
@@ -244,7 +309,8 @@ class Decoder:
             )
 
 
-def _name(relation: RelationMessage) -> str:
+def table_name(relation: RelationMessage) -> str:
+    """Return a relation's schema and name, for messages."""
     return (relation.schema + b"." + relation.name).decode(errors="replace")
 
 

@@ -30,6 +30,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder, WalRow
 from bridge.journals.postgres.wal.member_watch import MemberWatch
+from bridge.journals.postgres.wal.originals import WalOriginals, logged_originals
 from bridge.journals.postgres.wal.publication_watch import TableWatch
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
@@ -48,9 +49,11 @@ from bridge.journals.postgres.wal.slot import (
 from bridge.journals.postgres.wal.slot_copy import SlotCopy
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.postgres.wal.unfit_tables import rows_of_members
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.log_silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.missing_rows import with_missing
 from bridge.journals.shared.numbering import Numbering, require_listed_columns, warn_of_older_rows
 
 __all__ = ["WalJournal"]
@@ -105,15 +108,15 @@ class WalJournal(PostgresReader):
             position = self._first_position(session) if cursor is None else cursor.position
             if cursor is None:  # the slot may be new
                 identity = replace(identity, log=self._state.log_position(conn))
-            return Attached(identity, position, self._begin(session, position))
+            remap = session.originals.remap if self._table.numbers_events else None
+            return Attached(identity, position, self._begin(session, position), remap)
 
     def read(self, position: Position, *, settle: bool) -> Page:
         session = self._live()
         with self._errors():
             match position:
                 case BackfillPosition():
-                    then = WalPosition(session.slot.began, 0, session.last_number)
-                    page = read_backfill(session.conn, session.pages, self._barrier, position, then)
+                    page = self._read_backfill(session, position)
                 case WalPosition():
                     page = self._read_log(session, position, settle=settle)
                 case _:
@@ -188,14 +191,17 @@ class WalJournal(PostgresReader):
             prefix = copy_prefix(names.slot, self._options.shard.number)
             end_readers(conn, prefix)
             open_stream = partial(open_stream, copy=prefix)
+        keeps_rows = self._table.numbers_events
+        decoder = Decoder(conn, self._table, names, self._limits.event, keeps_rows=keeps_rows)
         reader = WalReader(
             open_stream,
-            Decoder(conn, self._table, names, self._limits.event),
+            decoder,
             self._limits,
             lambda: self._barrier.wait_for_current(conn),
         )
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
-        return _Session(conn, names, slot, pages, rows, reader, numbering)
+        originals = WalOriginals(self._url, self._label, names, self._limits)
+        return _Session(conn, names, slot, pages, rows, decoder, reader, originals, numbering)
 
     def _first_position(self, session: "_Session") -> Position:
         if session.numbering is not None:
@@ -238,6 +244,14 @@ class WalJournal(PostgresReader):
         session.reader.begin(position, earlier, keep_keys)
         return list(recent)
 
+    def _read_backfill(self, session: "_Session", position: BackfillPosition) -> Page:
+        then = WalPosition(session.slot.began, 0, session.last_number)
+        page = read_backfill(session.conn, session.pages, self._barrier, position, then)
+        if not (self._table.numbers_events and self._renews):
+            return page
+        page = with_missing(page, partial(session.originals.count_listed, session.conn))
+        return replace(page, originals=session.originals.of_backfill)
+
     def _read_log(self, session: "_Session", position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:
             self._begin(session, position)
@@ -246,15 +260,20 @@ class WalJournal(PostgresReader):
         session.at = None
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
+        repeated: list[RowKey] = []
         log = end.lsn + (end.rows > 0)  # inside a transaction, `lsn` is where its commit begins
         if found or settle:
             self._barrier.wait_for(session.conn, log)
         if found:
             try:
-                rows, taken = session.rows.rows(found)
+                if self._table.is_pattern:
+                    rows, taken = rows_of_members(session.rows, session.decoder, found)
+                else:
+                    rows, taken = session.rows.rows(found)
             except OperatorError:  # name the cause if it is a column list or a generated column
                 self._require_complete(session, position, moves=True)
                 raise
+            repeated = session.rows.repeated(found[:taken], rows)
             if taken < len(found):
                 session.reader.put_back(found[taken:])
                 end, reached = WalPosition(*found[taken - 1].sort_key), False
@@ -262,8 +281,10 @@ class WalJournal(PostgresReader):
         if reached:
             self._silence.caught_up()
             self._query_silence.caught_up()
-        page = Page(rows, position, end, drained=reached, log=str(log))
-        return numbered(page) if self._table.numbers_events else page
+        page = Page(rows, position, end, drained=reached, log=str(log), repeated=repeated)
+        if not self._table.numbers_events:
+            return page
+        return replace(numbered(page), originals=partial(logged_originals, session.decoder, found))
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
@@ -294,7 +315,9 @@ class _Session:
     slot: Slot
     pages: PostgresPageReader
     rows: WalRowConverter
+    decoder: Decoder
     reader: WalReader
+    originals: WalOriginals
     numbering: Numbering | None
     at: WalPosition | None = None
     copy: SlotCopy | None = None

@@ -73,8 +73,10 @@ def check_members(conn: Connection[Any], table: JournalTable) -> Iterator[Findin
         yield error(what, "correct `schema`, `table` or `columns`, or create the first table")
     for member in members:
         for problem in wrong_columns(table, catalog.columns(conn, member.oid)):
-            what = f"{member} does not fit its layout, and its rows stop the relay: {problem}"
-            yield warning(what, "fix the table, or narrow `schema` or `table`")
+            what = f"{member} does not fit its layout, and its new rows are parked: {problem}"
+            yield warning(
+                what, "fix the table and run `bridge dlq replay`, or narrow `schema` or `table`"
+            )
         if not member.is_logged:
             what = f"rows of {member} are not in the write-ahead log, and are not published"
             yield warning(what, "ALTER TABLE … SET LOGGED")

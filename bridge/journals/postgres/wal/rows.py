@@ -16,7 +16,7 @@ from psycopg import Connection, errors, pq, sql
 from psycopg.adapt import Dumper
 from psycopg.postgres import types as builtin_types
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
@@ -30,7 +30,7 @@ from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
 from bridge.layouts import reference
 
-__all__ = ["LoggedKey", "WalRowConverter"]
+__all__ = ["LoggedKey", "UnfitRowsError", "WalRowConverter"]
 
 _PAYLOAD, _SIZE, _TIME = 2, 3, 5
 _STRINGS = (4, 6, 7, 8)
@@ -38,6 +38,12 @@ _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
 _LENGTH = Struct("!i")
 _NULL = _LENGTH.pack(-1)
+
+
+class UnfitRowsError(OperatorError):
+    """The columns of logged rows do not fit the layout, for the reason in `problem`."""
+
+    problem: str
 
 
 class LoggedKey(NamedTuple):
@@ -108,7 +114,7 @@ class WalRowConverter:
         Events of the backfill are left out.
 
         Raises:
-            OperatorError: the columns of the first row do not fit the layout.
+            UnfitRowsError: the columns of the first row do not fit the layout.
         """
         types = found[0].types
         count = next((i for i, row in enumerate(found) if row.types != types), len(found))
@@ -131,15 +137,16 @@ class WalRowConverter:
         """Return the keys of the rows' events.
 
         Args:
-            published: leave out rows whose columns no longer fit, in place of raising.
+            published: leave out rows whose columns no longer fit, in place of raising. A
+                journal of many tables always does, because it parks them.
         """
         keys = []
         for _, group in groupby(found, lambda row: row.types):
             alike = list(group)
             try:
                 selected = self._select("streamed_keys", alike)
-            except OperatorError:
-                if published:
+            except UnfitRowsError:
+                if published or self._table.is_pattern:
                     continue
                 raise
             for pid, sequence_nr, time_ms, is_backfill, number in selected:
@@ -148,6 +155,13 @@ class WalRowConverter:
                 at_ms = time_ms if known else row.committed_ms
                 keys.append(LoggedKey(row.sort_key, pid, sequence_nr, at_ms, is_backfill))
         return keys
+
+    def repeated(self, used: Sequence[WalRow], events: Sequence[JournalRow]) -> list[RowKey]:
+        """Return the keys of the rows that `rows` has left out, because the backfill has them."""
+        if len(events) == len(used) or self._table.numbers_events or not self._has_backfill:
+            return []
+        keys = self.keys(used)
+        return [RowKey(key.persistence_id, key.sequence_nr) for key in keys if key.is_backfill]
 
     def _evaluated(
         self, alike: Sequence[WalRow]
@@ -235,11 +249,13 @@ class WalRowConverter:
         ).encode()
         return statement
 
-    def _unreadable(self, problem: str) -> OperatorError:
-        return OperatorError(
+    def _unreadable(self, problem: str) -> UnfitRowsError:
+        error = UnfitRowsError(
             f"journal {self._table.display_name}: {problem}",
             "make `columns` name them as they were until these rows are published; or drop the "
             f"replication slot {self._names.slot}, then run `bridge init` and "
             "`bridge cursors reanchor`",
             code="log-unreadable",
         )
+        error.problem = problem
+        return error
