@@ -99,6 +99,7 @@ nav:
       - operations/runbooks.md
       - operations/failover.md
       - operations/recover.md
+      - operations/poller.md
       - operations/cut-over.md
       - operations/upgrade.md
   - Reference:

@@ -84,6 +84,7 @@ ErrorCode = Literal[
     "cursor-lost",
     "state-lost",
     "state-unreadable",
+    "take-over-refused",
     "topic-changed",
     "topic-collision",
     "routing-changed",

@@ -22,6 +22,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     Applications can keep writing meanwhile.
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
+    from bridge.ops.install import install_journal  # noqa: PLC0415 - slow
     from bridge.ops.placement import placement  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
@@ -29,8 +30,10 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return
-    installer.install(relay_role)
+    left_out = install_journal(state.config, name, installer, relay_role)
     click.echo(f"journal {name}: installed")
+    if left_out:
+        click.echo(f"journal {name}: {left_out}")
     if where := placement(state.config.journals[name], installer):
         click.echo(f"journal {name}: {where}")
 

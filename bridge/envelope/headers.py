@@ -11,7 +11,7 @@ from itertools import chain, repeat
 from operator import add, attrgetter
 from typing import Any, NamedTuple
 
-from bridge.core.model.murmur2 import murmur2
+from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.record_bytes import VARINTS, SmallKeyCache, framed
 
@@ -47,7 +47,7 @@ Header = tuple[str, str | bytes | None]
 
 Envelope = tuple[bytes, int, list[Header], int]
 """The parts that all records of a row share: the key (the persistence id in UTF-8), its
-non-negative murmur2 hash, the headers, and an upper bound on the headers' encoded size.
+non-negative hash, the headers, and an upper bound on the headers' encoded size.
 """
 
 LATE_HEADER = ("bridge_late", "true")
@@ -141,21 +141,24 @@ class HeaderParts(NamedTuple):
 
 
 class _KeyHashes(dict[str, int]):
-    """Kafka's hash of each persistence id, without its sign."""
+    """The partitioner's hash of each persistence id."""
+
+    def __init__(self, key_hash: KeyHash) -> None:
+        self._key_hash = key_hash
 
     def __missing__(self, persistence_id: str) -> int:
         if len(self) >= _MAX_ENTITIES:
             self.clear()
-        self[persistence_id] = found = murmur2(persistence_id.encode()) & 0x7FFFFFFF
+        self[persistence_id] = found = self._key_hash(persistence_id.encode())
         return found
 
 
 class HeaderFactory:
     """Builds the headers for the rows of one journal, caching the parts that repeat."""
 
-    def __init__(self, source: str) -> None:
+    def __init__(self, source: str, key_hash: KeyHash = java_hash) -> None:
         self._source = ("ce_source", source)
-        self._hashes = _KeyHashes()
+        self._hashes = _KeyHashes(key_hash)
         self._kinds: dict[_KindKey, Kind] = {}
         self._name_size = lru_cache(_MAX_NAMES)(_name_size)
         self._framed_name = lru_cache(_MAX_NAMES)(framed)

@@ -176,7 +176,7 @@ class RowEncoder:
         self._max_payload_bytes = limits.payload_bytes
         self._stored_in = f"; it is read from {stored_in}" if stored_in else ""
         self._names = names
-        self._headers = HeaderFactory(source)
+        self._headers = HeaderFactory(source, names.key_hash)
         self._reserved = APPENDED_HEADER_BYTES if late else 0
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:

@@ -23,6 +23,7 @@ class Subscription:
 
     def __init__(self, tags: Iterable[str], journals: Mapping[str, TopicNames]) -> None:
         self._tags = frozenset(tags)
+        self._journals = journals
         self._routes: dict[str, _Route] = {}
         self.without_topic: list[str] = []
         self.topics_by_tag: dict[str, list[str]] = {tag: [] for tag in sorted(self._tags)}
@@ -44,6 +45,10 @@ class Subscription:
     def journal_of(self, topic: str) -> str:
         """Return the journal whose relay writes to a topic."""
         return self._routes[topic].journal
+
+    def names_of(self, topic: str) -> TopicNames:
+        """Return the topic names of that journal."""
+        return self._journals[self.journal_of(topic)]
 
     def takes(self, event: Event) -> bool:
         """Return whether this copy of the event is from the topic of its first subscribed tag.

@@ -10,6 +10,8 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from functools import lru_cache
 
+from bridge.core.model.partitioners import KeyHash, java_hash
+
 __all__ = ["TopicNames", "collision_key", "escape_tag"]
 
 MAX_NAME_LENGTH = 249
@@ -64,6 +66,8 @@ class TopicNames:
         mapping: explicit topic names by tag; overrides the template.
         everything: the topic that gets every row (``topics.all``), if any.
         others: the app's other journals, whose topic names may overlap with this one's.
+        key_hash: picks a key's partition in each of these topics.
+        is_shared: they may hold a poller's records.
     """
 
     def __init__(
@@ -77,7 +81,11 @@ class TopicNames:
         mapping: dict[str, str] | None = None,
         everything: str | None = None,
         others: Sequence["TopicNames"] = (),
+        key_hash: KeyHash = java_hash,
+        is_shared: bool = False,
     ) -> None:
+        self.is_shared = is_shared
+        self.key_hash = key_hash
         self._others = others
         self.app, self.journal = app, journal
         self._before, _, self._after = (
@@ -87,6 +95,11 @@ class TopicNames:
         self._mapping = dict(mapping or {})
         self._everything = everything
         self._cached = lru_cache(_MAX_CACHED)(self._resolve)
+
+    @property
+    def matches_any_topic(self) -> bool:
+        """Whether the template is the bare tag, so that a topic's name says nothing."""
+        return not (self._before or self._after)
 
     def of_tags(self, tags: tuple[str, ...]) -> tuple[str, ...]:
         """Return the distinct topics of these tags in tag order, followed by ``topics.all``."""
@@ -123,6 +136,8 @@ class TopicNames:
 
     def may_be_tag_topic(self, name: str) -> bool:
         """Return whether this journal's relay could write to a topic of this name."""
+        if name.startswith("__"):  # the brokers' own
+            return False
         return self._specificity(name) >= 0 and self.other_owner(name) is None
 
     def routes_to(self, name: str) -> bool:

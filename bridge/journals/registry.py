@@ -12,13 +12,16 @@ from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import RowKey
 from bridge.core.model.sharding import Shard
 from bridge.drivers.extras import require_driver
+from bridge.errors import SetupError
 from bridge.journals.ports.backend import Factories, ReaderOptions, Target, VerifyOptions
 from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
+from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.checkpoints import SqlOutbox
+from bridge.journals.shared.factories import SqlFactories
 from bridge.journals.shared.purged_keys import ReaderWithPurgedKeys
 
 __all__ = [
@@ -27,6 +30,7 @@ __all__ = [
     "open_installer",
     "open_journal",
     "open_outbox",
+    "open_outbox_table",
     "open_verify_source",
     "purged_keys",
     "register",
@@ -110,6 +114,19 @@ def open_outbox(config: Config, name: str) -> Outbox | None:
     """Return the purger of a journal's outbox or retained WAL; None if nothing is to be purged."""
     factories, target = _resolve(config, name)
     return factories.outbox(target)
+
+
+def open_outbox_table(config: Config, name: str) -> OutboxTable:
+    """Return the application's table, not yet connected; raise `SetupError` if it is no outbox."""
+    factories, target = _resolve(config, name)
+    table = factories.outbox_table(target) if isinstance(factories, SqlFactories) else None
+    if table is None:
+        raise SetupError(
+            f"journal {name}: `columns.sent` and `delete_after_ms` need PostgreSQL or MySQL",
+            "remove them",
+            code="unsupported",
+        )
+    return table
 
 
 def open_verify_source(

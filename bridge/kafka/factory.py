@@ -1,11 +1,13 @@
 """Builds Kafka adapters from the configuration. A `settings` argument overrides the cluster."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from bridge.config import Config
 from bridge.core.model.cursor import Routing
+from bridge.core.model.partitioners import KEY_HASHES
+from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
@@ -27,6 +29,7 @@ from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = [
     "cursor_store",
+    "cut_over_of",
     "kafka_settings",
     "kafka_topics",
     "literal_tags",
@@ -133,6 +136,15 @@ def relay_group(config: Config, journal: str) -> GroupInspector:
     return GroupInspector(kafka_settings(config), relay_group_name(config.app, journal))
 
 
+def cut_over_of(config: Config, journal: str, notes: Mapping[str, bytes]) -> CutOver | None:
+    """Return the journal's cut-over from Debezium, or an empty one if it replaces a poller.
+
+    Either way, its topics may hold the records of other producers.
+    """
+    shared = CutOver({}, (), finished=True) if config.journals[journal].replaces_poller else None
+    return CutOver.from_notes(notes) or shared
+
+
 def topic_names(config: Config, journal: str) -> TopicNames:
     """Return a journal's mapping from tags to topics."""
     others = [_own_names(config, name) for name in config.journals if name != journal]
@@ -156,6 +168,8 @@ def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) 
         mapping=dict(topics.map),
         everything=topics.all,
         others=others,
+        key_hash=KEY_HASHES[topics.partitioner],
+        is_shared=config.journals[journal].replaces_poller,
     )
 
 
@@ -164,6 +178,8 @@ def routing_of(config: Config, journal: str) -> Routing:
     topics = config.topics_of(journal)
     template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
     columns = _routing_columns(config.journals[journal].effective_layout)
+    if topics.partitioner != "murmur2":  # cursors of earlier versions imply that one
+        columns += f", partitioner {topics.partitioner}"
     mapping = tuple(sorted(topics.map.items()))
     return Routing(template, mapping, topics.all, columns, config.records_of(journal).description)
 

@@ -4,6 +4,7 @@ from contextlib import closing
 from functools import partial
 
 from bridge.config import Config
+from bridge.core.model.partitioners import KEY_HASHES
 from bridge.envelope.formats.actor_ts import unwrap
 from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
 from bridge.envelope.formats.avro.folder import load_schemas
@@ -72,7 +73,8 @@ def formatter_of(
         record_format = CloudEventsFormat(source)
     elif not transforms:
         return None
-    return Formatter(source, record_format, transforms)
+    key_hash = KEY_HASHES[config.topics_of(journal).partitioner]
+    return Formatter(source, record_format, transforms, key_hash)
 
 
 def payload_decoder(config: Config) -> PayloadDecoder:

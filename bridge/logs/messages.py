@@ -56,6 +56,9 @@ MESSAGES: Final[Mapping[str, str]] = {
     "parked": "Events were parked or released.",
     "journal_stalled": "Reading the journal is blocked; `why` names the cause.",
     "journal_read_again": "Reading the journal has resumed.",
+    "keys_move": "A topic's keys move to other partitions than its former producer chose.",
+    "table_cleaned": "Published rows were deleted from the application's table.",
+    "table_not_cleaned": "Published rows stay in the application's table for now.",
     "outbox_not_purged": "Published rows stay in the outbox for now; no event waits for that.",
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
@@ -114,7 +117,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "on_commit_pending": "Functions of `on_commit` are still to run; a stop waits for them.",
     "on_commit_dropped": "Functions of `on_commit` were dropped; their events may be applied.",
     "wait_in_transaction": "A wait for a projection has timed out inside an open atomic block.",
-    "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
+    "connector_records_skipped": "Records of Debezium or a poller in the partition are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
     # Commands
     "reading_topics": "Reading the topics.",

@@ -10,7 +10,7 @@ from functools import partial
 
 from bridge.config import Config
 from bridge.errors import FencedError
-from bridge.journals.registry import open_outbox
+from bridge.journals.registry import open_outbox, open_outbox_table
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.membership import (
@@ -28,7 +28,10 @@ from bridge.relay.process.instance import (
     StandaloneMembership,
 )
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
+from bridge.relay.process.purgers import Purgers
+from bridge.relay.process.table_cleaner import TableCleaner
 from bridge.relay.shard.observer import ShardObserver
+from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime, ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
 from bridge.retry import attempts
@@ -101,13 +104,14 @@ def _has_cursor(config: Config, journal: str, brokers: Brokers) -> bool:
     return any(StableCursorStore(brokers.settings, topic, shard).latest() for shard in shards)
 
 
-def _purger(
-    config: Config, journal: str, brokers: Brokers, runtime: ThreadRuntime
-) -> OutboxPurger | None:
-    if open_outbox(config, journal) is None:
-        return None
+def _purger(config: Config, journal: str, brokers: Brokers, runtime: ThreadRuntime) -> Purger:
     published = partial(published_by_all, config, journal, brokers)
-    return OutboxPurger(partial(open_outbox, config, journal), published, runtime)
+    found: list[Purger] = []
+    if open_outbox(config, journal) is not None:
+        found.append(OutboxPurger(partial(open_outbox, config, journal), published, runtime))
+    if config.journals[journal].delete_after_ms is not None:
+        found.append(TableCleaner(partial(open_outbox_table, config, journal), published, runtime))
+    return Purgers(found)
 
 
 def slot_holder(config: Config, journal: str, runtime: Runtime) -> OutboxPurger:

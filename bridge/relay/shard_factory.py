@@ -57,6 +57,7 @@ from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
 from bridge.relay.shard.transactions.written_cursors import later_witness_of
+from bridge.relay.take_over import TakeOver
 
 __all__ = [
     "BATCH_BYTES",
@@ -73,7 +74,7 @@ BATCH_BYTES = 1_048_588
 _PROBE_WAIT_MS = 1_000.0
 
 _LOG_COMMIT_MS = 10_000.0
-"""How often an idle WAL or binlog reader commits its position, as the log gets purged."""
+"""How often an idle reader commits its position if a log gets purged, or a clean-up waits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,6 +271,7 @@ class KafkaShardFactory:
             formatter=formatter_of(config, journal, source, schema_ids),
         )
         heads = None if self._heads is None else self._heads.identity
+        takes_over = config.journals[journal].replaces_poller and self._step is None
         catalog = TopicCatalog(
             self._brokers.topics,
             names,
@@ -278,6 +280,7 @@ class KafkaShardFactory:
             self._shards,
             compacted=[self._cursor_topic, self._parked_topic, *([heads.name] if heads else [])],
             seen=self._risks.note,
+            take_over=TakeOver(config, journal, self._brokers) if takes_over else None,
         )
         routing = routing_of(config, journal)
         return ShardOutput(encoder, catalog, parking, BATCH_BYTES, heads, routing, schema_ids)
@@ -385,7 +388,8 @@ class KafkaShardFactory:
         # Commit the position after filtered rows at once, as an idle relay eventually would.
         if self._step is not None and self._step.row_filter is not None:
             return replace(settings, idle_commit_ms=0)
-        if self._config.journals[self._journal].capabilities.reads_log:
+        journal = self._config.journals[self._journal]
+        if journal.capabilities.reads_log or journal.delete_after_ms is not None:
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings
 

@@ -25,6 +25,7 @@ __all__ = [
     "WatermarkPosition",
     "WindowPosition",
     "all_gaps",
+    "has_passed",
     "progress_key",
 ]
 
@@ -303,6 +304,21 @@ Position = (
 def all_gaps(positions: list[Position]) -> TypeGuard[list[GapsPosition]]:
     """Return whether all are `GapsPosition`s, which have no total order."""
     return all(isinstance(position, GapsPosition) for position in positions)
+
+
+def has_passed(position: Position, head: Position) -> bool:
+    """Return whether a reader at `position` surely has read all that one at `head` has."""
+    match position, head:
+        case WindowPosition(old), WindowPosition(seen, None):
+            return old.follows(seen)
+        case GapsPosition(), GapsPosition(highest):
+            unread = position.left_out(max(highest, position.highest)).up_to(highest)
+            return not unread - head.left_out(highest)
+        case WalPosition(), WalPosition():
+            return position >= head
+        case BinlogPosition(taken), BinlogPosition(logged, 0):
+            return taken.covers(logged)
+    return False
 
 
 def progress_key(position: Position) -> tuple[int, ...]:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from itertools import repeat
 from typing import Any
 
-from bridge.core.model.murmur2 import murmur2
+from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.core.model.rows import JournalRow, new_row
 from bridge.envelope.digest import digest_header
 from bridge.envelope.formats.base import RecordFormat, RowTransform, UnencodableError
@@ -35,11 +35,17 @@ class Formatter:
 
     Args:
         source: the value of ``ce_source``.
+        key_hash: picks the partition of a key that the format has changed.
     """
 
     def __init__(
-        self, source: str, record_format: RecordFormat, transforms: Sequence[RowTransform] = ()
+        self,
+        source: str,
+        record_format: RecordFormat,
+        transforms: Sequence[RowTransform] = (),
+        key_hash: KeyHash = java_hash,
     ) -> None:
+        self._key_hash = key_hash
         self.publishes_null = record_format.publishes_null
         self.formats_blocks = record_format.keeps_envelope
         self._format = record_format
@@ -65,7 +71,7 @@ class Formatter:
         except RecursionError as e:
             raise UnencodableError("its payload is nested too deeply") from e
         if key != raw.key:
-            partition = (murmur2(key) & 0x7FFFFFFF) % partitions
+            partition = self._key_hash(key) % partitions
         headers = [*headers, self._format_header, digest_header(stored, value)]
         return new_record((topic, partition, key, value, timestamp_ms, headers))
 

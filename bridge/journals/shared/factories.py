@@ -11,6 +11,7 @@ from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
+from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.ports.verify import VerifySource
 
 __all__ = ["SqlFactories", "SqlTarget"]
@@ -48,6 +49,7 @@ class SqlFactories(Generic[Table]):
     new_health: Callable[[SqlTarget[Table]], JournalHealth]
     new_outbox: Callable[[SqlTarget[Table]], Outbox] | None
     new_source: Callable[[str, Table, Cursor | None, int | None], VerifySource]
+    new_table: Callable[[SqlTarget[Table]], OutboxTable] | None = None
 
     def reader(self, target: Target, options: ReaderOptions) -> JournalReader:
         return self.new_reader(self._resolved(target), options)
@@ -61,6 +63,10 @@ class SqlFactories(Generic[Table]):
     def outbox(self, target: Target) -> Outbox | None:
         purges = target.purges_outbox or target.journal.capabilities.has_slot
         return self.new_outbox(self._resolved(target)) if self.new_outbox and purges else None
+
+    def outbox_table(self, target: Target) -> OutboxTable | None:
+        """Return None if the backend reads no outbox tables."""
+        return self.new_table(self._resolved(target)) if self.new_table else None
 
     def verify_source(self, target: Target, options: VerifyOptions) -> VerifySource:
         table = self.table_of(target)

@@ -42,7 +42,7 @@ class ColumnTypes:
         types = dict(reversed(uses))
         paths = (found for found in map(reference, layout.references) if found.members)
         types |= {path.column: self.json for path in paths}
-        return {name: types.get(name, ()) for name in layout.names}
+        return {name: types.get(name, ()) for name in layout.stored_names}
 
     def _tag_column(self, layout: Layout) -> Iterator[tuple[str, Sequence[str]]]:
         tags = layout.tags

@@ -144,6 +144,10 @@ class Witness(Generic[Conn]):
         self.table.update(conn, change)
         return replace(committed, witness=current)
 
+    def was_committed(self, conn: Conn) -> bool:
+        """Return whether a witness was renewed, which needs one that a cursor has named."""
+        return any(key.endswith("_previous") for key in self.table.read(conn))
+
     def _with_log(self, conn: Conn, identity: JournalIdentity) -> JournalIdentity:
         """Add the current log position to an identity that has none: it includes all so far."""
         if identity.log is None and isinstance(self.table, ReplicatedTable):

@@ -12,6 +12,7 @@ from bridge.kafka.admin.topics import heads_topic_name
 
 __all__ = [
     "TopicLister",
+    "cursor_lost",
     "possible_tag_topics",
     "require_acceptable_topic",
     "require_empty_topics",
@@ -44,6 +45,20 @@ def possible_tag_topics(admin: TopicLister, names: TopicNames, internal_prefix: 
     ]
 
 
+def cursor_lost(topic: str) -> OperatorError:
+    """Return the error for a tag topic with records that no cursor accounts for."""
+    return OperatorError(
+        f"topic {topic} holds records, but there is no cursor: "
+        "the cursor is lost, or another producer writes to the topic",
+        "starting over would publish events twice. If the records are Debezium's, stop the "
+        "connector and run `bridge cut-over`. If they are those of a poller that bridge replaces, "
+        "set `columns.sent`. Else restore the cursor topic, or run `bridge cursors reanchor`, "
+        "which publishes what the tag topics lack; if they belong to another application, choose "
+        "another app or topics.name",
+        code="cursor-lost",
+    )
+
+
 def require_empty_topics(admin: TopicLister, names: TopicNames, internal_prefix: str) -> None:
     """Raise OperatorError if events were published; for a journal that has no cursor.
 
@@ -52,15 +67,7 @@ def require_empty_topics(admin: TopicLister, names: TopicNames, internal_prefix:
     """
     used = admin.first_with_records(possible_tag_topics(admin, names, internal_prefix))
     if used is not None:
-        raise OperatorError(
-            f"topic {used} holds records, but there is no cursor: "
-            "the cursor is lost, or another producer writes to the topic",
-            "starting over would publish events twice. If the records are Debezium's, stop the "
-            "connector and run `bridge cut-over`. Else restore the cursor topic, or run `bridge "
-            "cursors reanchor`, which publishes what the tag topics lack; if they belong to "
-            "another application, choose another app or topics.name",
-            code="cursor-lost",
-        )
+        raise cursor_lost(used)
     heads = heads_topic_name(names.app, names.journal)
     if heads in admin.existing() and admin.first_with_records([heads]):
         raise OperatorError(

@@ -5,17 +5,17 @@ from typing import NamedTuple
 
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.cut_over import ID_HEADER, CutOver, event_id_digest
+from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.envelope.digest import stored_digests
 from bridge.envelope.parked_codec import persistence_id_bytes
-from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers
-from bridge.kafka.factory import read_parked, topic_names
+from bridge.kafka.factory import cut_over_of, read_parked, topic_names
 from bridge.layouts import reference
 from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.cursors.show import journal_topics
 
 __all__ = ["EventIdentity", "EventNumbers"]
 
@@ -84,10 +84,10 @@ class EventNumbers(TempDatabase):
             BridgeError: the brokers cannot be read.
         """
         config, journal = self._config, self._journal
-        topics = possible_tag_topics(brokers.topics, self._names, f"{config.app}--")
+        topics = journal_topics(config, journal, brokers.topics)
         is_debezium = config.records_of(journal).format == "debezium"
         notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
-        cut_over = CutOver.from_notes(notes)
+        cut_over = cut_over_of(config, journal, notes)
         own = own_source(config, journal) if cut_over else None
         self._add_topics(brokers, topics, ID_HEADER if is_debezium else self._header, _RECORD, own)
         letters = dead_letter_topic_name(config.app, journal)

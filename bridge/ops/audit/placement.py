@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing, suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, TopicIdentity
-from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partition_history import PartitionHistory
+from bridge.core.model.partitioners import KEY_HASHES, partition_by
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.debezium import DebeziumFormat
 from bridge.envelope.records import TopicFacts
@@ -55,7 +55,10 @@ class Placement:
             records.format != "debezium" or records.debezium.key_converter == "string"
         )
         self._format = None if self.keys_are_ids else _key_format(config, journal, counts)
-        self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
+        key_hash = KEY_HASHES[config.topics_of(journal).partitioner]
+        self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(
+            partial(partition_by, key_hash)
+        )
 
     def key(self, topic: str, persistence_id: bytes) -> bytes:
         """Return the key of an entity's records; the id itself if it cannot have any."""

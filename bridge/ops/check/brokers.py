@@ -138,7 +138,8 @@ def _tests(
             yield Acl(sample, operation), f"{missing}: projections need it"
         elif resource.prefixed or resource.name == "*":
             prefix = resource.name.removesuffix("*")
-            used = {*tag_topics, *filter(names.may_be_tag_topic, existing)}
+            named = () if names.matches_any_topic else filter(names.may_be_tag_topic, existing)
+            used = {*tag_topics, *named}
             for name in sorted(name for name in used if name.startswith(prefix)):
                 if operation != "Create" or name not in existing:
                     yield Acl(Resource("topic", name), operation), None

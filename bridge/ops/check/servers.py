@@ -10,7 +10,7 @@ from bridge.envelope.records import TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.registry import open_installer
+from bridge.journals.registry import open_installer, open_outbox_table
 from bridge.journals.shared.witness import REANCHOR
 from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
 from bridge.kafka.admin.topic_risks import topic_risks
@@ -81,10 +81,18 @@ def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
     yield CheckResult("ok", about, "the database is reachable and prepared")
     if where := placement(config.journals[name], installer):
         yield CheckResult("ok", about, where)
+    if config.journals[name].delete_after_ms is not None:
+        yield from catch_errors(about, _check_clean_up(config, name))
     bypassed = installer.bypassed(BYPASSED_LIMIT)
     if bypassed:
         what, hint = bypassed_problem(name, bypassed)
         yield CheckResult("error", about, what, hint)
+
+
+def _check_clean_up(config: Config, name: str) -> Iterator[CheckResult]:
+    with closing(open_outbox_table(config, name)) as table:
+        table.delete(table.old_rows((), 0).rows, ())
+    yield CheckResult("ok", f"journal {name}", "published rows can be deleted from its table")
 
 
 class _JournalTopics:

@@ -9,16 +9,19 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity, furthest_behind
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
-from bridge.kafka.admin.topic_identity import require_empty_topics
+from bridge.kafka.admin.topic_identity import possible_tag_topics, require_empty_topics
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
+from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import cursor_store, topic_names
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.relay.process.takeover_check import confirmed_mismatch
+from bridge.relay.take_over import TakeOver
 
 __all__ = [
     "cursor_json",
     "cursor_lines",
     "identity_mismatch",
+    "journal_topics",
     "read_cursors",
     "read_cursors_or_fail",
     "slowest_cursor",
@@ -39,6 +42,22 @@ def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[Comm
     return [one for one in found if one is not None and one.cursor.in_use]
 
 
+def journal_topics(config: Config, journal: str, topics: KafkaTopics) -> list[str]:
+    """Return the existing topics that may hold a journal's events.
+
+    Where a poller's topic names match the whole cluster, these are the ones that its cursors list.
+    """
+    names = topic_names(config, journal)
+    found = possible_tag_topics(topics, names, f"{config.app}--")
+    if not (names.is_shared and names.matches_any_topic):
+        return found
+    cursors = [one.cursor for one in read_cursors(config, journal, topics)]
+    if len(cursors) != config.relay.shards or any(one.resharding for one in cursors):
+        return found
+    used = {topic.name for cursor in cursors for topic in cursor.topics}
+    return [name for name in found if name in used]
+
+
 def read_cursors_or_fail(
     config: Config, journal: str, topics: KafkaTopics
 ) -> list[CommittedCursor]:
@@ -49,7 +68,9 @@ def read_cursors_or_fail(
     """
     found = read_cursors(config, journal, topics)
     try:
-        if not found:
+        if not found and config.journals[journal].replaces_poller:
+            TakeOver(config, journal, brokers_of(config)).require_first_start()
+        elif not found:
             require_empty_topics(topics, topic_names(config, journal), f"{config.app}--")
     except OperatorError:
         found = read_cursors(config, journal, topics)  # the first relay may have just started

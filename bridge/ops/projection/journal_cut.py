@@ -26,6 +26,7 @@ from itertools import count
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.partitioners import KEY_HASHES
 from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import (
     BackfillPosition,
@@ -191,9 +192,17 @@ class JournalCut:
                 stack.callback(schema_ids.close)
             source = config.source_of(name)
             formatter = formatter_of(config, name, source, schema_ids)
+            key_hash = KEY_HASHES[config.topics_of(name).partitioner]
             encoders = {
                 topic: RowEncoder(
-                    TopicNames(app="", journal="", template="", include=(), everything=topic),
+                    TopicNames(
+                        app="",
+                        journal="",
+                        template="",
+                        include=(),
+                        everything=topic,
+                        key_hash=key_hash,
+                    ),
                     source,
                     limits=config.relay.page_limits.event,
                     event_times=False,

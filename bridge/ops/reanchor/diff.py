@@ -21,10 +21,9 @@ from bridge.journals.shared.witness import (
     FlushedProblem,
     new_token,
 )
-from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import read_parked, topic_names
+from bridge.kafka.factory import cut_over_of, read_parked, topic_names
 from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers
 from bridge.ops.audit.journal_rows import id_column, own_source, rows_from
@@ -32,6 +31,7 @@ from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.cursors.show import journal_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
@@ -49,8 +49,7 @@ def tag_topics(
     config: Config, journal: str, brokers: Brokers
 ) -> tuple[Mapping[str, TopicFacts], OffsetRanges]:
     """Return the topics that may hold a journal's events, and their partitions' offset ranges."""
-    names = topic_names(config, journal)
-    found = brokers.topics.facts(possible_tag_topics(brokers.topics, names, f"{config.app}--"))
+    found = brokers.topics.facts(journal_topics(config, journal, brokers.topics))
     partitions = {name: facts.partitions for name, facts in found.items()}
     return found, read_offset_ranges(brokers.settings, partitions)
 
@@ -95,7 +94,7 @@ class TopicDiff:
         self._skips_unknown = if_unknown != "publish"
         topics, self._spans = tag_topics(config, journal, brokers)
         ledger = read_parked(config, journal, brokers.topics, brokers.settings)
-        cut_over = CutOver.from_notes(ledger.notes)
+        cut_over = cut_over_of(config, journal, ledger.notes)
         if cut_over is not None and not cut_over.finished:
             raise self._needs_cut_over("its cut-over from Debezium is not finished")
         until_ms = _published_until(cursors, ledger.notes)

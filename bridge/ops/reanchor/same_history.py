@@ -10,20 +10,18 @@ from functools import partial
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.cut_over import CutOver
 from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.registry import open_journal
-from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers, brokers_of
-from bridge.kafka.factory import read_parked, topic_names
+from bridge.kafka.factory import cut_over_of, read_parked
 from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
 from bridge.ops.cursors.fenced_commit import commit_fenced
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.cursors.show import journal_topics, read_cursors
 from bridge.ops.reanchor.seal import seal_of
 from bridge.relay.factory import process_name, require_no_running_relays
 
@@ -175,8 +173,8 @@ def require_last_records(
     Raises:
         OperatorError: the journal lacks one of these events, or has different content for it.
     """
-    names, topics = topic_names(config, name), brokers.topics
-    found = topics.facts(possible_tag_topics(topics, names, f"{config.app}--"))
+    topics = brokers.topics
+    found = topics.facts(journal_topics(config, name, topics))
     spans = read_offset_ranges(
         brokers.settings, {one.name: one.partitions for one in found.values()}
     )
@@ -186,7 +184,7 @@ def require_last_records(
     }
     ledger = read_parked(config, name, topics, brokers.settings)
     contents, absent = RowDigests(), dict[tuple[bytes, int], TopicRecord]()
-    source = own_source(config, name) if CutOver.from_notes(ledger.notes) else None
+    source = own_source(config, name) if cut_over_of(config, name, ledger.notes) else None
     for record in read_records(brokers.settings, tails, contents=True, source=source):
         if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
             continue

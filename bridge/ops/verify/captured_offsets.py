@@ -7,6 +7,7 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partition_history import PartitionHistory
+from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
@@ -15,7 +16,7 @@ from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import cursor_store, read_parked, topic_names
+from bridge.kafka.factory import cursor_store, cut_over_of, read_parked, topic_names
 from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.placement import grown_topics
 from bridge.ops.audit.topics import read_offset_ranges
@@ -42,6 +43,7 @@ class CapturedOffsets:
         spans: the offset range of each partition, including open transactions.
         cut_over: the cut-over from Debezium, if there was one.
         grown: the history of each topic that has had fewer partitions.
+        key_hash: that of the journal's partitioner.
     """
 
     cursor: Cursor | None
@@ -51,6 +53,7 @@ class CapturedOffsets:
     spans: OffsetRanges
     cut_over: CutOver | None
     grown: Mapping[str, PartitionHistory]
+    key_hash: KeyHash = java_hash
 
     def above(self, spans: OffsetRanges) -> OffsetRanges:
         """Return the parts of later offset ranges that lie above these high watermarks."""
@@ -94,9 +97,11 @@ def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedO
     topics = _tag_topics(brokers.topics, names, f"{config.app}--", cursor)
     partitions = {name: topics[name].partitions for name in sorted(topics)}
     spans = read_offset_ranges(brokers.settings, partitions)
-    taken, cut_over = sum(one.rows for one in cursors), CutOver.from_notes(parked.notes)
+    taken, cut_over = sum(one.rows for one in cursors), cut_over_of(config, journal, parked.notes)
     grown = grown_topics(topics, cursors)
-    return CapturedOffsets(cursor, taken, parked, partitions, spans, cut_over, grown)
+    return CapturedOffsets(
+        cursor, taken, parked, partitions, spans, cut_over, grown, names.key_hash
+    )
 
 
 def open_at_capture(
@@ -132,6 +137,8 @@ def _tag_topics(
         existing = topics.existing()
         if used.issubset(existing):
             break
+    if names.is_shared and names.matches_any_topic and cursor:
+        return topics.facts(name for name in used if not name.startswith(internal))
     return topics.facts(
         name for name in existing if names.may_be_tag_topic(name) and not name.startswith(internal)
     )

@@ -1,11 +1,11 @@
 """Turn records and journal rows into the findings of one comparison."""
 
 from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import NamedTuple, cast
 
 from bridge.core.model.limits import STAND_IN_PREFIX
-from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.partitioners import partition_by
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
@@ -104,7 +104,9 @@ class Comparison:
         self._spill = spill
         self._captured = captured
         self._on_ahead = on_ahead
-        self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
+        self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(
+            partial(partition_by, captured.key_hash)
+        )
         self._holds: Callable[[bytes], bool] = lru_cache(_KEYS_CACHED)(selection.holds)
         self._everything = selection.everything
 
@@ -267,7 +269,8 @@ class Comparison:
             yield record
 
     def _partition_for(self, topic: int, persistence_id: bytes) -> int:
-        return partition_of(persistence_id, self._captured.partitions[self.numbers.names[topic]])
+        count = self._captured.partitions[self.numbers.names[topic]]
+        return partition_by(self._captured.key_hash, persistence_id, count)
 
     def _add_foreign(self, record: TopicRecord) -> None:
         """Report a record that the journal's relay did not write."""

@@ -30,6 +30,7 @@ from functools import partial
 from itertools import chain
 
 from bridge.config import Config
+from bridge.core.model.partitioners import java_hash
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -188,11 +189,12 @@ def compare(
 def _selected_spans(
     captured: CapturedOffsets, placement: Placement, selection: Selection
 ) -> OffsetRanges:
+    by_bucket = placement.keys_are_ids and captured.key_hash is java_hash
     return {
         (topic, partition): captured.spans[topic, partition]
         for topic in captured.partitions
         for count in placement.counts(topic)
-        for partition in (selection.partitions(count) if placement.keys_are_ids else range(count))
+        for partition in (selection.partitions(count) if by_bucket else range(count))
     }
 
 

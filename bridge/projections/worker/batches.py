@@ -147,7 +147,7 @@ class BatchBuilder:
             try:
                 event = decode(record, journal, self._decoder)
             except MalformedRecordError as e:
-                if not is_connector_record(dict(record.headers)):
+                if not self._is_foreign(record):
                     return items, (record.offset, e)
                 # It lacks the type and sequence number of an event.
                 if key not in self._with_connector_records:
@@ -161,6 +161,12 @@ class BatchBuilder:
                 seen = _new(IncomingEvent, (entity, event.sequence_nr, event.late, event.offset))
                 items.append(_new(BatchItem, (event, seen)))
         return items, None
+
+    def _is_foreign(self, record: InboundRecord) -> bool:
+        """Return whether it is Debezium's, or that of a poller which the journal has replaced."""
+        headers = dict(record.headers)
+        is_shared = self._subscription.names_of(record.topic).is_shared
+        return is_connector_record(headers) or (is_shared and "ce_tags" not in headers)
 
     async def _with_replays(
         self, key: PartitionKey, rule: ReplayRule, items: Sequence[BatchItem]

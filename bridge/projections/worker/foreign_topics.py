@@ -24,6 +24,8 @@ def is_relayed(
         return True
     if not cursors:
         return False
+    if config.journals[journal].replaces_poller:
+        return True
     try:
         notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
     except AclError:  # projections of version 0.3.0 did not need that ACL

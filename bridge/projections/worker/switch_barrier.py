@@ -9,8 +9,8 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bridge.core.model.cursor import Cursor, TopicIdentity
-from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partition_history import PartitionHistory
+from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.envelope.inbound import InboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
@@ -28,11 +28,16 @@ class SwitchBarrier:
 
     Args:
         cursors_of: returns the cursors of the journal that writes to a topic; blocks.
+        key_hash_of: returns the hash of that journal's partitioner.
     """
 
     def __init__(
-        self, projection: ProjectionSpec, cursors_of: Callable[[str], Sequence[Cursor]]
+        self,
+        projection: ProjectionSpec,
+        cursors_of: Callable[[str], Sequence[Cursor]],
+        key_hash_of: Callable[[str], KeyHash] = lambda _: java_hash,
     ) -> None:
+        self._key_hash_of = key_hash_of
         self._projection = projection
         self._cursors_of = cursors_of
         self._histories: dict[str, PartitionHistory] = {}
@@ -108,7 +113,7 @@ class SwitchBarrier:
             OperatorError: it precedes an unknown switch, so it was overtaken, not duplicated.
         """
         count = self._histories[record.topic].count_at(record.partition, record.offset)
-        if partition_of(record.key or b"", count) != record.partition:
+        if self._key_hash_of(record.topic)(record.key or b"") % count != record.partition:
             raise OperatorError(
                 f"projection {self._projection.name}: the event at offset {record.offset} of "
                 f"{record.topic}[{record.partition}] was overtaken by later events of its entity: "

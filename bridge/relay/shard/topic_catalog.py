@@ -15,7 +15,7 @@ from bridge.kafka.admin.topic_requirements import (
     uneven_partitions,
 )
 
-__all__ = ["TagTopicAdmin", "TopicCatalog"]
+__all__ = ["TagTopicAdmin", "TakeOverChecks", "TopicCatalog"]
 
 _FATAL_FOR_ALL = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol", "topic-settings")
 
@@ -30,6 +30,14 @@ class TagTopicAdmin(TopicLister, Protocol):
         """Return the facts of the topics that exist."""
 
 
+class TakeOverChecks(Protocol):
+    """The checks of topics that may hold a poller's records; see `bridge.relay.take_over`."""
+
+    def require_first_start(self) -> None: ...
+
+    def require_same_partitions(self, topic: TopicFacts, /) -> None: ...
+
+
 class TopicCatalog:
     """The facts of one journal's tag topics.
 
@@ -40,6 +48,7 @@ class TopicCatalog:
         max_topics: the most tag topics; events for further topics cannot be sent.
         compacted: the internal topics whose cleanup policy is checked.
         seen: called with a topic's facts at its first use, and at each check.
+        take_over: None if tag topics must be empty at the first start.
     """
 
     def __init__(
@@ -51,7 +60,9 @@ class TopicCatalog:
         shards: int = 1,
         compacted: Sequence[str] = (),
         seen: Callable[[TopicFacts], None] = lambda _: None,
+        take_over: TakeOverChecks | None = None,
     ) -> None:
+        self._take_over = take_over
         self._seen = seen
         self._compacted = compacted
         self._admin = admin
@@ -102,11 +113,23 @@ class TopicCatalog:
                 self._seen(facts)
                 known = self._partitions.get(facts.topic_id, facts.partitions)
                 facts = replace(facts, partitions=known)
-                if problem := uneven_partitions(facts, self._shards):
+                if problem := uneven_partitions(facts, self._shards) or self._moved_keys(facts):
                     refused[name] = problem
                 else:
                     self._facts[name] = facts
         return {**self._facts, **refused} if refused else self._facts
+
+    def _moved_keys(self, topic: TopicFacts) -> str | None:
+        """Check a topic at its first use. While no other is in use, a failure stops the relay."""
+        if self._take_over is None or topic.topic_id in self._partitions:
+            return None
+        try:
+            self._take_over.require_same_partitions(topic)
+        except OperatorError as e:
+            if not self._facts:
+                raise
+            return f"{e.what}; {e.hint}"
+        return None
 
     def forget(self) -> None:
         """Clear the cache: a topic may have been deleted before any cursor named it.
@@ -155,6 +178,8 @@ class TopicCatalog:
             elif not name.startswith(self._internal_prefix) and self._names.routes_to(name):
                 require_not_compacted(facts)
                 self._facts[name] = facts
-        if fresh:
+        if fresh and self._take_over is not None:
+            self._take_over.require_first_start()
+        elif fresh:
             require_empty_topics(self._admin, self._names, self._internal_prefix)
         return found

@@ -4,15 +4,19 @@ import pytest
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
+from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
 from bridge.core.model.positions import (
     BackfillPosition,
+    BinlogPosition,
     GapsPosition,
     Position,
     SequencePosition,
     SortKey,
+    WalPosition,
     WindowPosition,
+    has_passed,
 )
 
 _NEW = PgSnapshot(3, 9, frozenset({4}))
@@ -54,3 +58,28 @@ def test_a_moved_cursor_keeps_all_but_position_count_and_time() -> None:
     assert cursor.moved(SequencePosition(9), 5, 2000) == Cursor(
         "shop", "orders", 1, 2, "me", identity, origin, SequencePosition(9), topics, 15, 2000
     )
+
+
+_LISTED = GapsPosition(0).after_ids([2, 5])
+
+
+@pytest.mark.parametrize(
+    ("position", "head", "expected"),
+    [
+        (WindowPosition(_NEW), WindowPosition(_NEW), True),
+        (WindowPosition(GENESIS, _NEW, (8, 1)), WindowPosition(_NEW), False),
+        (WindowPosition(_NEW), WindowPosition(PgSnapshot(3, 9, frozenset())), False),
+        (GapsPosition(9, IdRanges(((3, 4), (7, 7)))), _LISTED, True),
+        (GapsPosition(9, IdRanges(((2, 2),))), _LISTED, False),
+        (GapsPosition(9, retired=IdRanges(((5, 5),))), _LISTED, False),
+        (GapsPosition(4), _LISTED, False),
+        (GapsPosition(0), GapsPosition(0), True),
+        (WalPosition(7), WalPosition(7), True),
+        (WalPosition(6, 100), WalPosition(7), False),
+        (BinlogPosition(GtidState.parse("0-1-7")), BinlogPosition(GtidState.parse("0-1-7")), True),
+        (BinlogPosition(GtidState.parse("0-1-9")), BinlogPosition(GtidState.parse("1-1-1")), False),
+        (BackfillPosition(False), GapsPosition(0), False),
+    ],
+)
+def test_has_passed(position, head, expected):
+    assert has_passed(position, head) is expected

@@ -1,8 +1,12 @@
 """The adapters of a MySQL or MariaDB journal with the `binlog` ordering."""
 
+from functools import partial
+
+from bridge.journals.mysql.binlog.gtid_range import end_of_visible
 from bridge.journals.mysql.binlog.health import BinlogHealth
 from bridge.journals.mysql.binlog.journal import BinlogJournal
 from bridge.journals.mysql.binlog.verify import open_binlog_source
+from bridge.journals.mysql.db.outbox_table import MysqlOutboxTable
 from bridge.journals.mysql.polling.factory import table_of
 from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.shared.factories import SqlFactories
@@ -16,5 +20,6 @@ FACTORIES = SqlFactories(
     new_installer=MysqlInstaller,
     new_health=BinlogHealth,
     new_outbox=None,
+    new_table=partial(MysqlOutboxTable, logged=end_of_visible),
     new_source=open_binlog_source,
 )

@@ -11,7 +11,15 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import REANCHOR
 from bridge.retry import attempts
 
-__all__ = ["GoneError", "end_after", "end_at_snapshot", "end_now", "log_status", "oldest_retained"]
+__all__ = [
+    "GoneError",
+    "end_after",
+    "end_at_snapshot",
+    "end_now",
+    "end_of_visible",
+    "log_status",
+    "oldest_retained",
+]
 
 COMMIT_LIMIT_S = 60.0
 """How long to wait for commits in progress; they may be waiting for a replica."""
@@ -71,6 +79,13 @@ def oldest_retained(session: MysqlSession) -> GtidState:
     return GtidState.parse(session.value(load("binlog", "gtids_at"), first) or "")
 
 
+def end_of_visible(session: MysqlSession) -> GtidState:
+    """Do as `end_now`, and include every transaction whose rows were visible before the call."""
+    if not session.is_mariadb:
+        _await_commits(session)
+    return end_now(session)
+
+
 def end_at_snapshot(session: MysqlSession) -> GtidState:
     """Return the GTIDs that the session's snapshot sees; on MySQL, possibly some later ones too.
 
@@ -78,8 +93,7 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
         SetupError: the server does not report them.
     """
     if not session.is_mariadb:
-        _await_commits(session)
-        return end_now(session)
+        return end_of_visible(session)
     status = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
     file, offset = (
         status["binlog_snapshot_file"],

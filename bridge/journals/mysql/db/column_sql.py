@@ -128,6 +128,21 @@ class RowExpressions:
         return fragment("wanted", column=self.column(name), value=literal(value))
 
     @property
+    def sent_mark(self) -> str:
+        """The column of `Layout.sent` as a string."""
+        name = self._layout.sent.column if self._layout.sent else None
+        if name and self._kind(name) == "bit":
+            return fragment("text_of_integer", column=self.column(name))
+        return self.text(name)
+
+    @property
+    def is_sent(self) -> str:
+        """Whether a poller has marked the row as sent; never NULL."""
+        if self._layout.sent is None:
+            return "FALSE"
+        return fragment("is_sent", text=self.sent_mark, pattern=literal(self._layout.sent.pattern))
+
+    @property
     def id_text(self) -> str:
         """The persistence id, which may be NULL or unusable."""
         layout = self._layout

@@ -164,6 +164,7 @@ def _sources(
         selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (columns | more).items())
         return f"(SELECT {selected} FROM {quoted(table.table)} AS raw {join} WHERE {wanted})"
 
+    unsent = f"{row.is_event} AND NOT {row.is_sent}" if layout.sent else row.is_event
     journal = select(row.is_event if layout.sequence_nr else "FALSE")
     key = f"{row.listed_key} COLLATE {collation}" if table.numbers_events else row.event_key
     if keyed:
@@ -171,9 +172,9 @@ def _sources(
         join = load("backfill", "join_before" if table.reader else "join_keys")
         known = "known.sequence_nr" if table.reader else "known.number"
         numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), known)
-        journal = select(row.is_event, join.format(key=key, app=app, reader=reader), **numbers)
+        journal = select(unsent, join.format(key=key, app=app, reader=reader), **numbers)
     moment = row.column(layout.id) if layout.id else columns["moment"]
     rising = found.get(layout.id or "")
     age = moment if rising and rising.kind in INTEGER_TYPES else columns["moment"]
-    waiting = select(row.is_event, "", event_key=key, event_id=row.event_id, moment=moment, age=age)
+    waiting = select(unsent, "", event_key=key, event_id=row.event_id, moment=moment, age=age)
     return {"journal": journal, "marked": select("TRUE"), "waiting": waiting}

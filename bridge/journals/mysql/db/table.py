@@ -43,6 +43,7 @@ class MysqlTable:
         table: the table that the application writes to.
         reader: the (app, journal) that reads the binary log; None: rows are read by id.
         columns: replaces the built-in layout `layout_name`; read `layout` instead.
+        delete_after_ms: the age at which the relay deletes published rows; None: it deletes none.
 
     Raises:
         ConfigError: `install` or `table` does not fit the layout.
@@ -53,6 +54,7 @@ class MysqlTable:
     table: str
     reader: tuple[str, str] | None = None
     columns: Layout | None = None
+    delete_after_ms: int | None = None
 
     def __post_init__(self) -> None:
         if self.install != (None if self.layout.is_own or self.reader else "outbox"):

@@ -1,5 +1,6 @@
 """The adapters of a MySQL or MariaDB journal with the `gaps` ordering."""
 
+from bridge.journals.mysql.db.outbox_table import MysqlOutboxTable
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.health import MysqlHealth
 from bridge.journals.mysql.polling.journal import open_mysql
@@ -17,7 +18,12 @@ def table_of(target: Target) -> MysqlTable:
     journal = target.journal
     reader = target.relay if journal.effective_ordering == "binlog" else None
     return MysqlTable(
-        journal.layout, journal.install, journal.table, reader, journal.effective_layout
+        journal.layout,
+        journal.install,
+        journal.table,
+        reader,
+        journal.effective_layout,
+        journal.delete_after_ms,
     )
 
 
@@ -27,5 +33,6 @@ FACTORIES = SqlFactories(
     new_installer=MysqlInstaller,
     new_health=MysqlHealth,
     new_outbox=MysqlOutbox,
+    new_table=MysqlOutboxTable,
     new_source=MysqlSource,
 )

@@ -156,16 +156,17 @@ class Ddl:
         """Return each quoted table with the privileges that a relay needs on it."""
         table = self._table
         state = (quoted(STATE_TABLE), _STATE_PRIVILEGES)
+        clean_up = [] if table.delete_after_ms is None else [(quoted(table.table), "DELETE")]
         if table.install is None:
             before = [(quoted(BEFORE_TABLE), "SELECT")] if table.reader else []
-            return [(quoted(table.table), "SELECT"), state, *before]
+            return [(quoted(table.table), "SELECT"), state, *before, *clean_up]
         # Without TRIGGER the relay could not see whether the trigger is there.
         journals = [(quoted(name), "SELECT, TRIGGER") for name in table.triggers.values()]
         outbox = (quoted(table.read_table), "SELECT, DELETE")
         tags = [(quoted(TAGS_TABLE), "SELECT, DELETE")] if table.layout.tag_table else []
         keys = [(quoted(KEYS_TABLE), "SELECT")] if table.has_keys else []
         purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE")
-        return [*journals, *tags, *keys, outbox, purged, state]
+        return [*journals, *tags, *keys, outbox, purged, state, *clean_up]
 
     def _own(self, name: str) -> MysqlStep:
         return MysqlStep(self.statements.get("bridge", name))

@@ -129,3 +129,6 @@ IF({event_id} IS NULL, NULL, UNHEX(LEFT(SHA2(CONCAT_WS('/', SHA2({event_id}, 256
 
 -- name: wanted
 NOT ({column} <=> {value})
+
+-- name: is_sent
+COALESCE({text} REGEXP {pattern}, FALSE)

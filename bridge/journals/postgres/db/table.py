@@ -68,6 +68,7 @@ class JournalTable:
         members: schema and name of the readable tables, if the names above are patterns. Only the
             database knows them.
         trigger: the outbox trigger that `bridge init` creates. Readers accept either.
+        delete_after_ms: the age at which the relay deletes published rows; None: it deletes none.
 
     Raises:
         ConfigError: `install` does not fit the layout, or a name is invalid.
@@ -84,6 +85,7 @@ class JournalTable:
     message_prefix: str | None = None
     members: tuple[tuple[str, str], ...] = ()
     trigger: TriggerLevel = "row"
+    delete_after_ms: int | None = None
 
     def __post_init__(self) -> None:
         if self.layout.is_own:

@@ -24,10 +24,12 @@ from bridge.layouts import Layout, reference
 from bridge.layouts.references import SCHEMA, TABLE
 
 __all__ = [
+    "application_rows",
     "event_columns",
     "event_key",
     "invalid_text",
     "is_event",
+    "is_sent",
     "journal_source",
     "known_keys",
     "logged_source",
@@ -75,9 +77,18 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
 
 
 def stored_source(table: JournalTable, *more: str) -> sql.Composable:
-    """Return the events in a third-party table as the trigger copies them, with `event_key`."""
+    """Return the events in a third-party table as the trigger copies them, with `event_key`.
+
+    Rows that a poller has marked as sent are left out.
+    """
     further = _LOCATION | {column: column for column in more}
-    return sql.SQL(_source(table, table.layout, _relation(table), further))
+    unsent = f" AND NOT {is_sent(table.layout, 'raw')}" if table.layout.sent else ""
+    return sql.SQL(_source(table, table.layout, _relation(table), further, unsent))
+
+
+def application_rows(table: JournalTable) -> sql.Composable:
+    """Return the application's table with its own column names, or all of them as one."""
+    return sql.SQL(_relation(table))
 
 
 def read_source(table: JournalTable) -> sql.Composable:
@@ -176,6 +187,14 @@ def is_event(layout: Layout, raw: str) -> str:
     return _dialect("").wanted(layout, raw)
 
 
+def is_sent(layout: Layout, raw: str) -> str:
+    """Return the condition, never NULL, that the row aliased `raw` is marked as sent."""
+    if layout.sent is None:
+        return "false"
+    column = f"{raw}.{_quoted(layout.sent.column)}"
+    return _fill("is_sent", column=column, pattern=_literal(layout.sent.pattern))
+
+
 def event_key(event_id: str, persistence_id: str, payload: str) -> str:
     """Return SQL for the digest of `Layout.identity`, from SQL for two strings and bytes."""
     digest = _fill("row_digest", values=f"{event_id}, {persistence_id}", payload=payload)
@@ -208,14 +227,16 @@ def with_parameters(part: sql.Composable) -> sql.Composable:
     return sql.SQL(part.as_string(None).replace("%", "%%"))
 
 
-def _source(table: JournalTable, layout: Layout, raw: str, more: Mapping[str, str]) -> str:
+def _source(
+    table: JournalTable, layout: Layout, raw: str, more: Mapping[str, str], also: str = ""
+) -> str:
     """Return a table expression; `more` maps further output names to the table's columns."""
     binary = layout.binary_payload
     columns = event_columns(table, "raw")
     columns["binary_payload"] = _quoted(binary) if binary else _NO_BYTES
     columns |= {name: f"raw.{_quoted(column)}" for name, column in more.items()}
     selected = ", ".join(f"{text} AS {_quoted(name)}" for name, text in columns.items())
-    source = _fill("source", columns=selected, raw=raw, wanted=is_event(layout, "raw"))
+    source = _fill("source", columns=selected, raw=raw, wanted=is_event(layout, "raw") + also)
     return _optional(source, binary) if binary else source
 
 
@@ -225,7 +246,7 @@ def _relation(table: JournalTable) -> str:
         return _fill("no_messages")
     if not table.is_pattern:
         return _quoted(table.schema, table.table)
-    columns = ", ".join(map(_quoted, table.layout.names))
+    columns = ", ".join(map(_quoted, table.layout.stored_names))
     selects = (
         _fill(
             "member_rows",

@@ -3,6 +3,7 @@
 from bridge.journals.gaps.journal import GapsJournal
 from bridge.journals.ports.backend import ReaderOptions, Target
 from bridge.journals.ports.journal import JournalReader
+from bridge.journals.postgres.db.outbox_table import PostgresOutboxTable
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.gaps import PostgresGaps
 from bridge.journals.postgres.polling.health import PostgresHealth
@@ -31,6 +32,7 @@ def table_of(target: Target) -> JournalTable:
         reader=target.relay if journal.capabilities.has_slot else None,
         message_prefix=journal.message_prefix,
         trigger=journal.trigger,
+        delete_after_ms=journal.delete_after_ms,
     )
 
 
@@ -46,5 +48,6 @@ FACTORIES = SqlFactories(
     new_installer=PostgresInstaller,
     new_health=PostgresHealth,
     new_outbox=PostgresOutbox,
+    new_table=PostgresOutboxTable,
     new_source=PostgresSource,
 )

@@ -257,10 +257,11 @@ def _grants(names: Names, relay_role: str) -> list[str]:
     if table.install == "outbox":
         readable.append(names.own(table.read_table))
     purge = ("grant_delete", "grant_purged") if names.table.install == "outbox" else ()
+    clean_up = () if table.delete_after_ms is None else ("grant_clean_up",)
     return [
         *(names.install("grant_schema", schema=name, role=role) for name in _schemas(table)),
         *(names.install("grant_read", relation=name, role=role) for name in readable),
-        *(names.install(statement, role=role) for statement in purge),
+        *(names.install(statement, role=role) for statement in (*purge, *clean_up)),
         names.install("grant_state", role=role),
     ]
 
@@ -270,8 +271,10 @@ def _revokes(names: Names, relay_role: str) -> list[str]:
     role = sql.Identifier(relay_role)
     table = names.table
     kept = [] if table.layout.is_own else _application_relations(table)
+    cleaned = [] if table.delete_after_ms is None else kept
     return [
         *(names.remove("revoke_read", relation=name, role=role) for name in kept),
+        *(names.remove("revoke_clean_up", relation=name, role=role) for name in cleaned),
         *(
             names.remove(
                 "revoke_schema",

@@ -1,6 +1,7 @@
 """Statements with which `bridge init` accounts for rows that the trigger did not copy."""
 
 import json
+from dataclasses import replace
 
 from psycopg import sql
 
@@ -74,7 +75,8 @@ def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: b
 
 
 def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
-    source = stored_source(names.table, "tableoid")
+    # The trigger saves a row whether it is marked or not.
+    source = stored_source(replace(names.table, columns=replace(layout, sent=None)), "tableoid")
     number = sql.SQL("sequence_nr" if layout.sequence_nr else "place")
     copy = sql.SQL(_copy(names, _part(names, "located_rows", source=source, number=number)))
     payload = "payload" if layout.binary else stored_bytes("payload")

@@ -242,6 +242,9 @@ GRANT SELECT ON TABLE {relation} TO {role}
 -- name: grant_delete
 GRANT DELETE ON TABLE {read_table} TO {role}
 
+-- name: grant_clean_up
+GRANT DELETE ON TABLE {journal} TO {role}
+
 -- name: grant_purged
 GRANT SELECT, INSERT, UPDATE ON TABLE {purged} TO {role}
 

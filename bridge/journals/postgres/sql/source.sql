@@ -170,3 +170,6 @@ true
 
 -- name: wanted
 {column} IS DISTINCT FROM {value}
+
+-- name: is_sent
+coalesce({column}::text COLLATE "C" ~ {pattern}, false)

@@ -62,6 +62,9 @@ $bridge$
 -- name: revoke_read
 REVOKE SELECT ON TABLE {relation} FROM {role}
 
+-- name: revoke_clean_up
+REVOKE DELETE ON TABLE {relation} FROM {role}
+
 -- The role may still read another journal in the schema.
 -- name: revoke_schema
 DO $bridge$

@@ -1,5 +1,6 @@
 """The adapters of a PostgreSQL journal with the `wal` ordering."""
 
+from bridge.journals.postgres.db.outbox_table import PostgresOutboxTable
 from bridge.journals.postgres.polling.factory import table_of
 from bridge.journals.postgres.wal.health import PostgresWalHealth
 from bridge.journals.postgres.wal.installer import WalInstaller
@@ -17,5 +18,6 @@ FACTORIES = SqlFactories(
     new_installer=WalInstaller,
     new_health=PostgresWalHealth,
     new_outbox=WalRetention,
+    new_table=PostgresOutboxTable,
     new_source=open_wal_source,
 )

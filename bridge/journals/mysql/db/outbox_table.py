@@ -1,0 +1,137 @@
+"""Count the marked rows of an outbox table in MySQL or MariaDB, and delete its published ones."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BinlogPosition, GapsPosition
+from bridge.errors import SetupError
+from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns
+from bridge.journals.mysql.db.column_sql import RowExpressions, literal
+from bridge.journals.mysql.db.row_fetcher import decoded
+from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connect
+from bridge.journals.mysql.db.state import MysqlState
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.ports.outbox_table import Listing, Marks
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.outbox_table import UNMARKED, SqlOutboxTable
+from bridge.journals.shared.row_mapper import distinct_tags
+
+__all__ = ["MysqlOutboxTable"]
+
+_FILE = "outbox_table"
+
+
+class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
+    """Finds rows again by their primary key.
+
+    Args:
+        logged: returns the GTIDs of all visible transactions; None without ordering binlog.
+    """
+
+    def __init__(
+        self,
+        target: SqlTarget[MysqlTable],
+        logged: Callable[[MysqlSession], GtidState] | None = None,
+    ) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        self._logged = logged
+        super().__init__(
+            MysqlState(target.relay, table.table),
+            MysqlState(table.reader or ("", table.table), table.table),
+            table.delete_after_ms or 0,
+        )
+
+    def marks(self) -> Marks:
+        session, layout = self._connected(), self._table.layout
+        found = columns(session, self._table.table)
+        row = self._row(found)
+        moment = row.time if layout.timestamp else "0"
+        if layout.id and layout.id in found and found[layout.id].kind in INTEGER_TYPES:
+            moment = row.column(layout.id)
+        statement = load(_FILE, "marks").format(
+            journal_table=quoted(self._table.table),
+            is_sent=row.is_sent,
+            moment=moment,
+            mark=row.sent_mark,
+            unmarked=literal(UNMARKED),
+        )
+        [(sent, unsent, newest, other)] = session.rows(statement)
+        return Marks(sent, unsent, int(newest), other)
+
+    def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
+        session, table = self._connected(), self._table
+        tags = self._row(columns(session, table.table)).tags
+        statement = load(_FILE, "tag_lists").format(journal_table=quoted(table.table), tags=tags)
+        lists = session.rows(statement, {"limit": row_limit})
+        return distinct_tags(table.layout, (decoded(data) for (data,) in lists), tag_limit)
+
+    def old_rows(self, parked: Collection[str], limit: int) -> Listing:
+        session = self._connected()
+        statement = self._statement(session, "old_rows" if self._logged else "old_copied_rows")
+        rows = session.rows(statement, {**self._conditions(parked), "limit": limit})
+        if self._logged:
+            return Listing(rows, BinlogPosition(self._logged(session)))
+        copies = sorted({row[-1] for row in rows} - {None})
+        return Listing(rows, GapsPosition(0).after_ids(copies))
+
+    def delete(self, rows: Sequence[Sequence[Any]], parked: Collection[str]) -> int:
+        session = self._connected()
+        statement = self._statement(session, "delete")
+        primary_keys = [tuple(row[:-2]) if len(row) > 3 else row[0] for row in rows]
+        params = {"primary_keys": primary_keys, "keys": [row[-2] for row in rows]}
+        try:
+            if not rows:  # only tries the privileges
+                statement = f"DELETE FROM {quoted(self._table.table)} WHERE FALSE"
+            return session.changed(statement, {**self._conditions(parked), **params})
+        except LockWaitError:
+            return 0
+
+    def _conditions(self, parked: Collection[str]) -> dict[str, object]:
+        """An IN list cannot be empty, so it also has a value that is no UTF-8."""
+        ids = [b"\xff", *(one.encode("utf-8", "surrogatepass") for one in parked)]
+        return {**super()._conditions(parked), "parked": ids}
+
+    def _statement(self, session: MysqlSession, name: str) -> str:
+        table = self._table.table
+        found = columns(session, table)
+        row = self._row(found)
+        if not (primary := [row.column(name) for name, one in found.items() if one.is_primary]):
+            raise SetupError(
+                f"table {table} has no primary key, so deleting a row would lock all others",
+                "add one, or remove `delete_after_ms`",
+                code="journal-unfit",
+            )
+        may_go = load(_FILE, "may_go").format(
+            is_event=row.is_event, is_old=self._is_old(row, found), id=row.persistence_id
+        )
+        return load(_FILE, name).format(
+            journal_table=quoted(table),
+            primary_key=", ".join(primary),
+            key=row.listed_key,
+            event_key=row.event_key,
+            is_sent=row.is_sent,
+            may_go=may_go,
+        )
+
+    def _is_old(self, row: RowExpressions, found: Mapping[str, MysqlColumn]) -> str:
+        """A row without a time is never old, unless any age will do."""
+        name, form = self._table.layout.timestamp, self._table.layout.time_format
+        if not self._age_ms or name is None:
+            return "TRUE"
+        kind = "timestamp" if name in found and found[name].kind == "timestamp" else "datetime"
+        statement = load(_FILE, f"older_{kind if form == 'time' else form}")
+        return statement.format(column=row.column(name), time=row.time)
+
+    def _row(self, found: Mapping[str, MysqlColumn]) -> RowExpressions:
+        return RowExpressions(self._table.layout, found, "raw", copied=self._logged is None)
+
+    def _connect(self) -> MysqlSession:
+        return connect(self._url, f"working on the rows of {self._table.table}")
+
+    def _prepare(self, session: MysqlSession, /) -> None:
+        session.rows(load(_FILE, "settings"))
+        if not session.value(load(_FILE, "logs_statements")):  # that format refuses the level
+            session.rows(load(_FILE, "no_gap_locks"))

@@ -1,0 +1,57 @@
+-- Statements on the application's outbox table. {journal_table} is its quoted name.
+
+-- name: marks
+SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
+       COALESCE(MAX(IF(is_sent, moment, NULL)), 0),
+       MAX(IF(is_sent OR mark REGEXP {unmarked}, NULL, mark))
+FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark} AS mark
+      FROM {journal_table} AS raw) AS marked
+
+-- name: tag_lists
+SELECT DISTINCT tag_list FROM (SELECT LEFT(CONVERT({tags} USING binary), 65536) AS tag_list
+                               FROM {journal_table} AS raw LIMIT %(limit)s) AS chosen LIMIT 1000
+
+-- name: may_go
+{is_event} AND {is_old} AND CONVERT({id} USING binary) NOT IN %(parked)s
+AND NOT (%(stand_ins)s AND LOCATE(%(stand_in)s, CONVERT({id} USING binary)) = 1)
+
+-- name: older_datetime
+-- These four compare the bare column, so that an index on it is used.
+{column} > '1970-01-02' AND {column} < UTC_TIMESTAMP(6) - INTERVAL %(age_ms)s * 1000 MICROSECOND
+
+-- name: older_timestamp
+{column} > '1970-01-02' AND {column} < NOW(6) - INTERVAL %(age_ms)s * 1000 MICROSECOND
+
+-- name: older_ms
+{column} < UNIX_TIMESTAMP() * 1000 - %(age_ms)s
+
+-- name: older_s
+{column} < UNIX_TIMESTAMP() - %(age_ms)s / 1000
+
+-- name: older_text
+{time} BETWEEN 1 AND UNIX_TIMESTAMP() * 1000 - %(age_ms)s
+
+-- name: old_rows
+SELECT {primary_key}, {key}, NULL FROM {journal_table} AS raw WHERE {may_go} LIMIT %(limit)s
+
+-- name: old_copied_rows
+-- A copy's id is its key's number. Without a copy, a row is published or part of the backfill.
+SELECT {primary_key}, {key}, copied.ordering FROM {journal_table} AS raw
+LEFT JOIN bridge_keys AS known ON known.event_key = {event_key}
+LEFT JOIN bridge_outbox AS copied ON copied.ordering = known.number
+WHERE {may_go} AND (known.number IS NOT NULL OR {is_sent}) LIMIT %(limit)s
+
+-- name: settings
+-- MySQL raises the wait to 1 s. In UTC no hour occurs twice.
+SET SESSION innodb_lock_wait_timeout = 0, time_zone = '+00:00'
+
+-- name: logs_statements
+SELECT @@log_bin AND @@binlog_format = 'STATEMENT'
+
+-- name: no_gap_locks
+SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED
+
+-- name: delete
+-- The digest tells a listed row from one that has got its primary key since.
+DELETE raw FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
+WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s AND {may_go}

@@ -1,0 +1,147 @@
+"""Count the marked rows of an outbox table in PostgreSQL, and delete its published ones."""
+
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from psycopg import Connection, errors, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.model.positions import Position, WalPosition, WindowPosition
+from bridge.journals.ports.outbox_table import Listing, Marks
+from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.state import PostgresState
+from bridge.journals.postgres.db.statements import compose, load, parameter_safe
+from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import (
+    application_rows,
+    event_columns,
+    invalid_text,
+    is_event,
+    is_sent,
+    with_parameters,
+)
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.outbox_table import UNMARKED, SqlOutboxTable
+from bridge.journals.shared.row_mapper import distinct_tags
+from bridge.layouts import reference
+
+__all__ = ["PostgresOutboxTable"]
+
+_FILE = "outbox_table"
+_TRUE = sql.SQL("true")
+
+_Conn = Connection[TupleRow]
+
+
+class PostgresOutboxTable(SqlOutboxTable[_Conn]):
+    """Finds rows again by their location, so the table needs no primary key."""
+
+    def __init__(self, target: SqlTarget[JournalTable]) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        self._label = f"bridge purge {'/'.join(target.relay)} table"
+        self._states = [
+            PostgresState(owner, table)
+            for owner in (target.relay, table.reader or ("", table.table))
+        ]
+        super().__init__(self._states[0], self._states[1], table.delete_after_ms or 0)
+
+    def marks(self) -> Marks:
+        with self._session() as conn:
+            table, layout = self._table, self._table.layout
+            is_bare = layout.timestamp and not reference(layout.timestamp).members
+            has_moment = layout.id or (is_bare and layout.time_format != "text")  # before `init`
+            statement = compose(
+                _FILE,
+                "marks",
+                rows=application_rows(table),
+                is_sent=sql.SQL(is_sent(layout, "raw")),
+                moment=sql.SQL(event_columns(table, "raw")["moment"] if has_moment else "0"),
+                mark=sql.Identifier("raw", layout.sent.column if layout.sent else ""),
+                unmarked=sql.Literal(UNMARKED),
+            )
+            [found] = conn.execute(statement.encode())
+        return Marks(*found)
+
+    def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
+        with self._session() as conn:
+            statement = compose(
+                _FILE,
+                "tag_lists",
+                tags=sql.SQL(event_columns(self._table, "raw")["tags"]),
+                rows=application_rows(self._table),
+                limit=sql.Literal(row_limit),
+                invalid=sql.SQL(invalid_text("tag_list")),
+            )
+            lists = conn.execute(statement.encode()).fetchall()
+        return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
+
+    def old_rows(self, parked: Collection[str], limit: int) -> Listing:
+        params = {**self._conditions(parked), "limit": limit}
+        with self._session() as conn:
+            rows = conn.execute(self._statement("old_rows"), params).fetchall()
+            return Listing(rows, self._head(conn))
+
+    def delete(self, rows: Sequence[Sequence[Any]], parked: Collection[str]) -> int:
+        params = self._conditions(parked)
+        for index, name in enumerate(("tables", "locations", "xmins")):
+            params[name] = [row[index] for row in rows]
+        with self._session() as conn, suppress(errors.LockNotAvailable), conn.transaction():
+            conn.execute(load(_FILE)["settings"].encode())
+            return conn.execute(self._statement("delete"), params).rowcount
+        return 0
+
+    def _head(self, conn: _Conn) -> Position:
+        if self._table.reader is not None:
+            [(lsn,)] = conn.execute(load(_FILE)["wal_end"].encode())
+            return WalPosition(lsn)
+        [(snapshot,)] = conn.execute(load(_FILE)["snapshot"].encode())
+        return WindowPosition(PgSnapshot.parse(snapshot))
+
+    def _statement(self, name: str) -> str:
+        table = self._table
+        columns = {
+            name: with_parameters(sql.SQL(text))
+            for name, text in event_columns(table, "raw").items()
+        }
+        was_copied = compose(
+            _FILE,
+            "was_copied",
+            is_sent=with_parameters(sql.SQL(is_sent(table.layout, "raw"))),
+            key=columns["event_key"],
+            outbox=parameter_safe(table.read_schema, table.read_table),
+            purged=parameter_safe(table.home, PURGED_TABLE),
+        )
+        may_go = compose(
+            _FILE,
+            "may_go",
+            is_event=with_parameters(sql.SQL(is_event(table.layout, "raw"))),
+            is_old=self._is_old(columns["timestamp"]),
+            was_seen=_TRUE if table.reader else sql.SQL(was_copied),
+            id=columns["persistence_id"],
+        )
+        journal = parameter_safe(table.schema, table.table)
+        return compose(_FILE, name, journal=journal, may_go=sql.SQL(may_go))
+
+    def _is_old(self, time: sql.Composable) -> sql.Composable:
+        """A row without a time is never old, unless any age will do."""
+        layout = self._table.layout
+        if not self._age_ms or layout.timestamp is None:
+            return _TRUE
+        column = parameter_safe("raw", layout.timestamp)
+        return sql.SQL(compose(_FILE, f"older_{layout.time_format}", column=column, time=time))
+
+    @contextmanager
+    def _session(self) -> Iterator[_Conn]:
+        with database_errors(f"working on the rows of {self._table.display_name}"):
+            conn = self._connected()
+            self._table = located(conn, self._table)  # `bridge init` may have run meanwhile
+            for state in self._states:
+                state.locate(conn)
+            yield conn
+
+    def _connect(self) -> _Conn:
+        return connect(self._url, self._label, unfiltered=True)

@@ -1,0 +1,47 @@
+"""`bridge init`: prepare the database, and note which rows a poller has sent by then."""
+
+from contextlib import closing, suppress
+
+from bridge.config import Config
+from bridge.errors import SetupError, shortened
+from bridge.journals.ports.journal import Installer
+from bridge.journals.registry import open_outbox_table
+from bridge.relay.take_over import marks_note
+
+__all__ = ["install_journal"]
+
+
+def install_journal(
+    config: Config, name: str, installer: Installer, relay_role: str | None
+) -> str | None:
+    """Run the installer; return what the backfill leaves out as sent, if that is decided now.
+
+    Raises:
+        SetupError: ``columns.sent`` names a status, but not its values.
+    """
+    sent = config.journals[name].effective_layout.sent
+    if sent is None or _is_installed(installer):
+        installer.install(relay_role)
+        return None
+    installer.plan(relay_role)  # names a missing table or column
+    with closing(open_outbox_table(config, name)) as table:
+        marks = table.marks()  # first, so that a row marked during the installation shows
+        other = marks.other and shortened(repr(marks.other))
+        if other and not sent.values:
+            raise SetupError(
+                f"journal {name}: column {sent.column} holds {other}, which is no flag or time",
+                f"name the values that mean sent, as in `sent: {{{sent.column}: [SENT]}}`",
+                code="journal-unfit",
+            )
+        installer.install(relay_role)
+        if table.noted_marks() is not None:
+            return None
+        table.note_marks(marks_note(sent, marks))
+    example = f", such as those with {sent.column} {other}" if other else ""
+    return f"{marks.sent} rows are marked as sent and left out; {marks.unsent} are not{example}"
+
+
+def _is_installed(installer: Installer) -> bool:
+    with suppress(SetupError):
+        return not installer.inspect().errors
+    return False

@@ -1,0 +1,122 @@
+"""The checks before a relay continues a poller's topics: no event twice, and no key moved."""
+
+import json
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+from typing import Final
+
+from bridge.config import Config
+from bridge.core.model.partitioners import KEY_HASHES
+from bridge.envelope.records import TopicFacts
+from bridge.errors import OperatorError
+from bridge.journals.ports.outbox_table import Marks
+from bridge.journals.registry import open_outbox_table
+from bridge.kafka.admin.topic_identity import cursor_lost, possible_tag_topics, require_empty_topics
+from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.consume.last_records import last_records
+from bridge.kafka.consume.ranges import LogRecord
+from bridge.kafka.factory import literal_tags, topic_names
+from bridge.layouts import SentMark
+from bridge.logs import get_logger
+
+__all__ = ["TakeOver", "marks_note"]
+
+_log = get_logger("bridge.relay")
+
+_TAG_ROWS: Final = 100_000
+
+_START_AFRESH: Final = (
+    "stop the poller, then run `bridge uninstall --drop-events` and `bridge init`, which finds "
+    "the unsent rows in the table again"
+)
+
+
+def marks_note(sent: SentMark, marks: Marks) -> str:
+    """Return what `bridge init` stores of a table's marks. It is a stored format."""
+    return json.dumps([[sent.column, *sent.values], marks.sent, marks.newest])
+
+
+class TakeOver:
+    """Checks a journal that has ``columns.sent``. Its methods raise `BridgeError`."""
+
+    def __init__(self, config: Config, journal: str, brokers: Brokers) -> None:
+        self._config = config
+        self._name = journal
+        self._brokers = brokers
+        self._names = topic_names(config, journal)
+
+    def require_first_start(self) -> None:
+        """Require that a relay without a cursor would repeat no event, and move no key."""
+        config, sent = self._config, self._config.journals[self._name].effective_layout.sent
+        with closing(open_outbox_table(config, self._name)) as table:
+            if table.has_had_cursor():  # so they are lost, or the topics were reset
+                require_empty_topics(self._brokers.topics, self._names, f"{config.app}--")
+                return
+            self._require_foreign_topics(table.tags(_TAG_ROWS, config.topics.max_topics))
+            if sent is not None:
+                self._require_stopped_poller(sent, table.noted_marks(), table.marks())
+
+    def require_same_partitions(self, topic: TopicFacts) -> None:
+        """Raise `OperatorError` if the relay would put the topic's keys in other partitions."""
+        self._require_placement(topic, self._keys_and_headers(topic))
+
+    def _require_foreign_topics(self, tags: Sequence[str]) -> None:
+        source = self._config.source_of(self._name).encode()
+        for topic in self._brokers.topics.facts(self._topics(tags)).values():
+            records = self._keys_and_headers(topic)
+            if any(record.headers.get("ce_source") == source for record in records):
+                raise cursor_lost(topic.name)
+            self._require_placement(topic, records)
+
+    def _topics(self, tags: Sequence[str]) -> Iterable[str]:
+        """A template without a fixed part matches all topics, so only known tags count there."""
+        if self._names.matches_any_topic:
+            return self._names.of_tags((*tags, *literal_tags(self._config, self._name)))
+        return possible_tag_topics(self._brokers.topics, self._names, f"{self._config.app}--")
+
+    def _keys_and_headers(self, topic: TopicFacts) -> list[LogRecord]:
+        return [one._replace(value=None) for one in last_records(self._brokers.settings, [topic])]
+
+    def _require_stopped_poller(self, sent: SentMark, noted: str | None, now: Marks) -> None:
+        """Old marked rows may be deleted meanwhile, so the newest one is compared too."""
+        mark, count, newest = json.loads(noted) if noted else (None, 0, 0)
+        if mark != [sent.column, *sent.values]:
+            what = "`bridge init` ran without this `columns.sent`"
+        elif now.sent > count or now.newest > newest:
+            what = f"rows were marked as sent in {sent.column} after `bridge init`"
+        else:
+            return
+        raise OperatorError(
+            f"journal {self._name}: {what}, so sent events may be published again",
+            _START_AFRESH,
+            code="take-over-refused",
+        )
+
+    def _require_placement(self, topic: TopicFacts, records: Iterable[LogRecord]) -> None:
+        keys = {(one.key, one.partition) for one in records if one.key}
+        moved = {
+            name: sum(key_hash(key) % topic.partitions != partition for key, partition in keys)
+            for name, key_hash in KEY_HASHES.items()
+        }
+        configured = self._config.topics_of(self._name).partitioner
+        if not moved[configured]:
+            return
+        what = (
+            f"topic {topic.name}: {moved[configured]} of its last {len(keys)} keys lie in other "
+            f"partitions than topics.partitioner {configured} picks, so their order would break"
+        )
+        if fitting := [name for name, count in moved.items() if not count]:
+            hint = f"set topics.partitioner: {fitting[0]}, which keeps them where they are"
+        elif self._names_partitioner():
+            _log.warning("keys_move", topic=topic.name, error=what)
+            return
+        else:
+            hint = (
+                "no partitioner of bridge's fits: let the consumers read the topic to its end, "
+                "then accept the move by setting topics.partitioner to any value"
+            )
+        raise OperatorError(what, hint, code="take-over-refused")
+
+    def _names_partitioner(self) -> bool:
+        sections = (self._config.topics, self._config.journals[self._name].topics)
+        return any(one is not None and "partitioner" in one.model_fields_set for one in sections)

@@ -1,0 +1,212 @@
+"""A relay continues a poller's table and topics: every event once, and no key moves."""
+
+import random
+from contextlib import ExitStack
+
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from bridge.config import load_config
+from bridge.core.model.partitioners import KEY_HASHES
+from bridge.projections import MemoryStore, Projection
+from tests.hostile.relays import Relay, draw_kill_point
+from tests.integration.poller import DATABASES, PolledOutbox, url_of
+from tests.projections.shop import catch_up
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+_KEYS = [f"k{n}" for n in range(8)]
+_CRC32 = {"partitioner": "crc32"}
+either_way = pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
+
+
+def _outbox(tmp_path, url, kafka, app):
+    stage = PolledOutbox(tmp_path, url, kafka.bootstrap_servers, app)
+    admin = AdminClient({"bootstrap.servers": kafka.bootstrap_servers})
+    admin.create_topics([NewTopic(stage.topic, 4)])[stage.topic].result(30)
+    return stage
+
+
+@pytest.fixture(params=DATABASES)
+def outbox(request, tmp_path, kafka, app):
+    return _outbox(tmp_path, url_of(request, request.param), kafka, app)
+
+
+@pytest.fixture
+def on_postgres(tmp_path, database_url, kafka, app):
+    return _outbox(tmp_path, database_url, kafka, app)
+
+
+def _refusal(outbox):
+    """Return what `check` and the first start both say."""
+    checked = outbox.bridge.end_of_call("check", "--connect")
+    started = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert (checked.code > 0, started.code) == (True, 6), (checked, started)
+    return " ".join((checked.out + checked.err).split()), " ".join(started.err.split())
+
+
+def _replace_a_running_poller(outbox, *, log, kills):
+    rng = random.Random(kills)
+
+    def length():
+        return outbox.reader.log_length(outbox.topic, 4)
+
+    outbox.configure_for(log=log, topics=_CRC32, delete_after_ms=0)
+    with ExitStack() as relays:
+        with outbox.writing():
+            with outbox.polling():
+                wait_until(lambda: length() > 50, 60, "the poller sends")
+            wait_until(lambda: len(outbox.keys_in_table()) > length(), 60, "unsent rows wait")
+            assert "are marked as sent and left out" in outbox.bridge.call("init")
+            outbox.bridge.call("check", "--connect")
+            for _ in range(kills):
+                with Relay(outbox.bridge) as relay:
+                    if rng.random() < 0.2:  # then it dies while it cleans up
+                        oldest = outbox.sql("SELECT min(id) FROM outbox")
+                        wait_until(
+                            lambda was=oldest: outbox.sql("SELECT min(id) FROM outbox") != was,
+                            90,
+                            "rows are deleted",
+                        )
+                    else:
+                        draw_kill_point(rng).wait(relay, length)
+                    relay.kill()
+            relay = relays.enter_context(Relay(outbox.bridge))
+        wait_until(lambda: not outbox.keys_in_table(), 120, "the table is empty")
+        assert relay.terminate() == 0
+    assert outbox.consumed() == outbox.written
+    assert outbox.verified().keys() <= {"foreign", "compacted", "compared"}
+
+
+def test_a_running_poller_is_replaced_and_its_table_ends_empty(on_postgres):
+    _replace_a_running_poller(on_postgres, log=True, kills=1)
+
+
+@pytest.mark.slow
+@either_way
+def test_twenty_kills_lose_nothing(outbox, log):
+    _replace_a_running_poller(outbox, log=log, kills=20)
+
+
+@either_way
+def test_only_unsent_rows_are_backfilled(outbox, log):
+    outbox.add(*_KEYS)
+    outbox.poll(outbox.producer())
+    outbox.add(*_KEYS[:3])
+    outbox.configure_for(log=log, topics=_CRC32)
+    assert "8 rows are marked as sent and left out; 3 are not" in outbox.bridge.call("init")
+    outbox.add(*_KEYS)
+    outbox.drain()
+    assert outbox.consumed() == outbox.written
+    assert outbox.verified() == {"foreign": 8, "compared": 11}
+
+
+def test_each_refusal_of_a_first_start_has_a_hint_that_works(on_postgres):
+    outbox, poller = on_postgres, on_postgres.producer()
+    outbox.add(*_KEYS)
+    outbox.poll(poller)
+    outbox.configure_for(log=False, columns={"sent": None})
+    outbox.bridge.call("init")
+    assert all("set `columns.sent`" in said for said in _refusal(outbox))
+
+    outbox.configure_for(log=False)
+    assert all("set topics.partitioner: crc32" in said for said in _refusal(outbox))
+
+    outbox.configure_for(log=False, topics=_CRC32)
+    outbox.bridge.call("init")  # the trigger's copies are there already
+    assert all("ran without this `columns.sent`" in said for said in _refusal(outbox))
+
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.bridge.call("init")
+    outbox.add(*_KEYS)
+    outbox.poll(poller)
+    assert all("were marked as sent in sent_at after" in said for said in _refusal(outbox))
+
+    outbox.add(*_KEYS)
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.bridge.call("init")
+    outbox.drain()
+    assert outbox.consumed() == outbox.written
+
+    outbox.configure_for(log=False)
+    assert "partitioner crc32" in outbox.bridge.end_of_call("check", "--connect").out
+
+
+def test_a_topic_that_no_row_named_at_the_first_start_is_checked_at_its_first_use(on_postgres):
+    outbox = on_postgres
+    outbox.add(*_KEYS)
+    outbox.poll(outbox.producer())
+    outbox.sql("DELETE FROM outbox")
+    outbox.configure_for(log=True, columns={"sent": False})
+    outbox.bridge.call("init")
+    outbox.add(*_KEYS)
+    outbox.sql("DELETE FROM outbox")
+    stopped = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert (stopped.code, "topics.partitioner: crc32" in stopped.err) == (6, True)
+    outbox.configure_for(log=True, columns={"sent": False}, topics=_CRC32)
+    outbox.drain()
+    assert outbox.consumed() == outbox.written
+
+
+def test_keys_that_no_partitioner_explains_move_only_if_that_is_accepted(on_postgres):
+    outbox, producer = on_postgres, on_postgres.producer()
+    for key in _KEYS:
+        producer.produce(outbox.topic, "{}", key, partition=0)
+    producer.flush(30)
+    outbox.add("new")
+    outbox.configure_for(log=True)
+    outbox.bridge.call("init")
+    assert "no partitioner of bridge's fits" in outbox.bridge.end_of_call("check", "--connect").out
+    outbox.configure_for(log=True, topics={"partitioner": "murmur2"})
+    assert "keys_move" in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+    assert b"new" in [record.key for record in outbox.records()]
+
+
+def test_lost_cursors_are_no_first_start(on_postgres, app):
+    outbox = on_postgres
+    outbox.add(*_KEYS)
+    outbox.poll(outbox.producer())
+    outbox.configure_for(log=False, topics=_CRC32)
+    outbox.bridge.call("init")
+    outbox.add(*_KEYS)
+    outbox.drain()
+    admin, cursors = AdminClient({"bootstrap.servers": outbox.servers}), f"{app}--orders--cursors"
+    admin.delete_topics([cursors])[cursors].result(30)
+    wait_until(lambda: cursors not in admin.list_topics(timeout=10).topics, 30, "it is gone")
+    assert "the cursor is lost" in outbox.bridge.end_of_call("check", "--connect").out
+    outbox.add(*_KEYS)
+    outbox.bridge.run("cursors", "reanchor", "--yes")
+    assert outbox.consumed() == outbox.written
+    assert outbox.verified() == {"foreign": 8, "compared": 16}
+
+
+def test_a_projection_skips_the_pollers_records(on_postgres):
+    outbox, applied = on_postgres, []
+
+    async def apply(event, _tx):
+        applied.append(event.persistence_id)
+
+    outbox.add(*_KEYS)
+    outbox.poll(outbox.producer())
+    outbox.add("k1")
+    outbox.configure_for(log=True, topics=_CRC32)
+    outbox.bridge.call("init")
+    outbox.drain()
+    projection = Projection("totals", [outbox.topic], apply, MemoryStore())
+    catch_up(projection, load_config(outbox.bridge.config, {}))
+    assert applied == ["k1"]
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs"),
+    [("murmur2", "murmur2_random"), ("crc32", "consistent_random"), ("fnv1a", "fnv1a_random")],
+)
+def test_the_partitioners_agree_with_librdkafka(on_postgres, ours, theirs):
+    producer = on_postgres.producer(partitioner=theirs)
+    for number in range(200):
+        producer.produce(on_postgres.topic, "{}", f"ü{number}" * (1 + number % 7))
+    producer.flush(30)
+    records = on_postgres.records()
+    assert len(records) == 200
+    assert [KEY_HASHES[ours](one.key) % 4 for one in records] == [r.partition for r in records]
