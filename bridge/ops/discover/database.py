@@ -3,7 +3,7 @@
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -13,7 +13,7 @@ from uuid import UUID
 from sqlalchemy import Connection, NullPool, column, create_engine, literal_column, select, table
 from sqlalchemy import text as statement
 from sqlalchemy.exc import DBAPIError
-from sqlalchemy.sql import quoted_name
+from sqlalchemy.sql import ColumnElement, quoted_name
 
 from bridge.config.backends.known import backend_of, url_problem
 from bridge.drivers.engines import connection_error, limit_waits, require_extra
@@ -22,12 +22,16 @@ from bridge.drivers.failures import outage, refused
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.journals.shared.named_sql import named_statements
+from bridge.ops.discover.guessing import status_columns
 from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
 
 __all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
 
 _TIMEOUT_S: Final = 10
 _ROWS: Final = 20
+_STATUS_ROWS: Final = 10_000
+"""The newest rows may all be waiting, so the values of a status come from more rows."""
+_STATUS_LIMIT: Final = 64
 _VALUE_LIMIT: Final = 500_000
 """Characters of a sampled value. JSON that is cut here looks like plain text."""
 
@@ -56,8 +60,11 @@ BINLOG_SETTINGS: Final = {
 }
 _TRUST: Final = (
     "set log_bin_trust_function_creators = ON (on a managed service: in its parameter group or "
-    "flags), or run `bridge init` as a user with SUPER"
+    "flags)"
 )
+_STEPS: Final = {
+    "gtid_mode": ", after enforce_gtid_consistency, by way of OFF_PERMISSIVE and ON_PERMISSIVE"
+}
 _GRANT: Final = re.compile(r"GRANT (.+?) ON (?:\*|`(.+)`)\.\* TO ")
 
 
@@ -87,28 +94,33 @@ class DatabaseSurvey:
         """Return all tables that the role can see, without rows."""
         columns: dict[tuple[str, str], dict[str, ColumnFacts]] = defaultdict(dict)
         keys: dict[tuple[str, str], dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+        partitioned: dict[tuple[str, str], list[str]] = defaultdict(list)
         with self._reading() as conn:
-            for schema, name, one, declared, null, rises in self._rows(conn, "columns"):
+            for schema, name, one, declared, *flags in self._rows(conn, "columns"):
                 kinds = (kind for kind in _KINDS if re.fullmatch(_KINDS[kind], declared.lower()))
-                facts = ColumnFacts(next(kinds, "other"), bool(null), bool(rises))
+                facts = ColumnFacts(next(kinds, "other"), *map(bool, flags))
                 columns[schema, name][one] = facts
             for schema, name, index, one in self._rows(conn, "unique_keys"):
                 keys[schema, name][index].add(one)
+            if "partition_keys" in self._sql:
+                for schema, name, one in self._rows(conn, "partition_keys"):
+                    partitioned[schema, name].append(one)
         return [
-            TableFacts(*name, found, tuple(map(frozenset, keys[name].values())))
+            TableFacts(
+                *name,
+                found,
+                tuple(map(frozenset, keys[name].values())),
+                partition_key=tuple(partitioned[name]),
+            )
             for name, found in columns.items()
         ]
 
     def sampled(self, facts: TableFacts) -> TableFacts:
         """Add a few rows, the newest if an index finds them; none if they cannot be read."""
-        quote = self._engine.dialect.identifier_preparer.quote_identifier
-        selected: list[Any] = []
-        for name, one in facts.columns.items():
-            is_packed = one.kind == "uuid" and self._backend.name == "mysql"
-            form = self._sql.get("bytes" if is_packed else one.kind, self._sql["text"])
-            # Both `quote` and `literal_column` double a % for the driver.
-            value = form.format(column=quote(name).replace("%%", "%"), limit=_VALUE_LIMIT)
-            selected.append(literal_column(value).label(f"value {len(selected)}"))
+        selected = [
+            self._printed_sql(name, one, _VALUE_LIMIT).label(f"value {number}")
+            for number, (name, one) in enumerate(facts.columns.items())
+        ]
         source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
         rising = [name for name, one in facts.columns.items() if one.rises]
         order: list[Any] = [column(name).desc() for name in rising if {name} in facts.unique]
@@ -118,9 +130,23 @@ class DatabaseSurvey:
                 found = conn.execute(query).all()
             except DBAPIError:  # no privilege, or a lock: the output says that no row was read
                 return facts
+            distinct = {}
+            with suppress(DBAPIError):
+                for name in status_columns(facts):
+                    value = self._printed_sql(name, facts.columns[name], _STATUS_LIMIT)
+                    first = select(value.label("status")).select_from(source).limit(_STATUS_ROWS)
+                    values = conn.scalars(select(first.subquery()).distinct().limit(_ROWS))
+                    distinct[name] = tuple(filter(None, values))
         kinds = [one.kind for one in facts.columns.values()]
         rows = (dict(zip(facts.columns, map(_printed, kinds, row), strict=True)) for row in found)
-        return replace(facts, rows=tuple(rows))
+        return replace(facts, rows=tuple(rows), distinct=distinct)
+
+    def _printed_sql(self, name: str, facts: ColumnFacts, limit: int) -> ColumnElement[Any]:
+        quote = self._engine.dialect.identifier_preparer.quote_identifier
+        is_packed = facts.kind == "uuid" and self._backend.name == "mysql"
+        form = self._sql.get("bytes" if is_packed else facts.kind, self._sql["text"])
+        # Both `quote` and `literal_column` double a % for the driver.
+        return literal_column(form.format(column=quote(name).replace("%%", "%"), limit=limit))
 
     def obstacles(self, facts: TableFacts) -> list[Obstacle]:
         """Return the settings and privileges that `bridge init` or the relay would miss."""
@@ -141,7 +167,7 @@ class DatabaseSurvey:
             yield Obstacle("all", False, "connect to the primary: this server is read-only")
         for name, needed in BINLOG_SETTINGS.items():
             if settings.get(name, needed) != needed:  # some exist in only one of the products
-                yield Obstacle("log", False, f"set {name} = {needed}")
+                yield Obstacle("log", False, f"set {name} = {needed}{_STEPS.get(name, '')}")
         held: set[str] = set()
         held_globally: set[str] = set()
         for (line,) in conn.exec_driver_sql("SHOW GRANTS"):

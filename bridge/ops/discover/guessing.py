@@ -8,9 +8,18 @@ from typing import Any, Final, NamedTuple
 
 from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
 from bridge.layouts.references import reference, written
-from bridge.ops.discover.tables import TableFacts
+from bridge.ops.discover.tables import TableFacts, plain_name
 
-__all__ = ["Guess", "Guesses", "likelihood", "mappings", "status_column", "time_ms"]
+__all__ = [
+    "Guess",
+    "Guesses",
+    "likelihood",
+    "mappings",
+    "mark_columns",
+    "names_topic",
+    "status_columns",
+    "time_ms",
+]
 
 
 class Guess(NamedTuple):
@@ -32,7 +41,8 @@ _ENTITY = "(aggregate(root)?|agg|entity|stream|persistence|originator)"
 # is trusted if it is the only one.
 _PAYLOAD: Final = (
     f"({_OF}|json|raw|serialized)?(payload|body)(json|bytes|text|data)?",
-    f"({_OF}|json|raw|serialized)?(data|content)(json|bytes)?|(serialized)?{_OF}(json|value)?",
+    f"({_OF}|json|raw|serialized)?(data|content)(json|bytes)?|(serialized)?{_OF}(json|value)?"
+    "|(kafka|record)value",
     ".*(payload|body|envelope).*|value|json",
     "(?!meta).*(data|content|json|blob)|state|details|args|arguments|params|record",
 )
@@ -59,7 +69,7 @@ _TIME: Final = (
     f"(occurr?ed|occurrence|raised|{_OF}){_WHEN}*{_WHEN}",
     f"(created?|creation|inserted|added|enqueued|recorded|stored){_WHEN}*|time(stamp)?|ts",
 )
-_METADATA: Final = (f"({_OF}|kafka)?headers?(json)?", f"{_OF}?meta(data)?(json)?")
+_METADATA: Final = (f"({_OF}|kafka|payload|record)?headers?(json)?", f"{_OF}?meta(data)?(json)?")
 _WRAPPER: Final = "|".join((*_METADATA, *_PAYLOAD[:3], "context|properties|attributes"))
 _SEQUENCE: Final = ".*(version|revision|position|playhead|seq(uence)?(n[or]|num|number)?)|number"
 _NO_ENTITY: Final = (
@@ -67,10 +77,12 @@ _NO_ENTITY: Final = (
     "|lock|lease|worker|owner|instance|batch|schema|type|routing|session|user|actor|event|message)"
     + _ID
 )
-_STATUS: Final = (
-    f"(is|was|date)?(processed|published|sent|dispatched|delivered|relayed|complet(ed|ion)){_WHEN}*",
-    "(outbox|publish|delivery|processing|event|message)?(status(name|id)?|state)",
+_MARK: Final = (
+    "(is|was|date|kafka|push|send|publish|processing)?"
+    "(processed|published|sent|dispatched|delivered|relayed|produced|complet(ed|ion))"
+    f"(to(kafka|broker|bus)|flag)?{_WHEN}*"
 )
+_STATUS: Final = "(outbox|publish|send|delivery|processing|event|message)?(status(name|id)?|state)"
 _NOT_A_SOURCE: Final = "inbox|incoming|received|consumed|deadletter|dlq|snapshot|archive|failed"
 _STRINGS: Final = ("text", "enum")
 _SCALARS: Final = (*_STRINGS, "uuid", "integer")
@@ -78,10 +90,6 @@ _DOCUMENTS: Final = ("text", "json", "bytes")
 _TRUSTED: Final = 2
 _DEPTH: Final = 3
 _MAX_MEMBERS: Final = 200
-
-
-def _plain(name: str) -> str:
-    return re.sub("[^a-z0-9]", "", reference(name).header.lower())
 
 
 def _parsed(value: object) -> object:
@@ -112,7 +120,7 @@ def _members(table: TableFacts, column: str, path: tuple[str, ...] = ()) -> dict
             continue
         if all(_json_object(value) for value in values):
             found[written(column, (*path, name))] = "json"
-            if re.fullmatch(_WRAPPER, _plain(name)):
+            if re.fullmatch(_WRAPPER, plain_name(name)):
                 found |= _members(table, column, (*path, name))
         elif (types := set(map(type, values))) <= {str, int}:
             found[written(column, (*path, name))] = "text" if str in types else "integer"
@@ -126,7 +134,7 @@ def _ranked(
     ranks: dict[str, int] = {}
     for rank, pattern in enumerate(patterns):
         for name, kind in among.items():
-            if kind in kinds and re.fullmatch(pattern, _plain(name)):
+            if kind in kinds and re.fullmatch(pattern, plain_name(name)):
                 ranks.setdefault(name, rank)
     return ranks
 
@@ -221,6 +229,8 @@ class _Guesser:
         table = self._table
         rising = [n for n in self._free if table.columns[n].rises and self._free[n] == "integer"]
         unique = [name for key in table.unique if len(key) == 1 for name in key]
+        # An entity's version may be declared serial, although the application assigns it.
+        rising = [name for name in rising if name in unique or plain_name(name) != "version"]
         shared = {name for key in table.unique if _numbered_by(key) for name in key}
         scalars = {n: k for n, k in self._free.items() if k in _SCALARS and n not in rising}
         named = [n for n in _ranked(_EVENT_ID, _SCALARS, scalars) if n in unique or n not in shared]
@@ -247,16 +257,25 @@ class _Guesser:
         numbered = {pair[0]: pair[1] for key in keys if (pair := _numbered_by(key))}
         references = _ranked((f".*{_ID}",), _SCALARS, self._free | self._paths)
         references.pop(self.found["event_type"].value, None)
-        entities = [n for n in references if not re.fullmatch(_NO_ENTITY, _plain(n))]
+        entities = [n for n in references if not re.fullmatch(_NO_ENTITY, plain_name(n))]
+        has_topic = any(map(names_topic, self._free))
+        if has_topic and "stream" not in numbered:  # then it groups topics, not events
+            self._free.pop("stream", None)
         ranks = self._candidates(_KEY, _SCALARS)
         if min(ranks.values(), default=_TRUSTED) >= _TRUSTED:
             columns = [n for n in entities if n in self._free and {n} not in table.unique]
             ranks = dict.fromkeys(numbered, 1) | ranks | dict.fromkeys(columns, len(_KEY))
         if not self.found["event_type"].value:  # NATS has subjects in place of topics
             ranks.pop("subject", None)
-        ranks = dict(sorted(ranks.items(), key=lambda one: {one[0]} in table.unique))
+        # Beside the record's key, a partition key only picks the partition.
+        order = sorted(
+            ranks, key=lambda name: ({name} in table.unique, not _is_record_key(name, ranks))
+        )
+        ranks = {name: ranks[name] for name in order}
         identity = self.found.get("event_id") or self.found.get("id")
-        name = self._take("persistence_id", ranks)
+        is_chosen_by_relay = has_topic and min(ranks.values(), default=0) > 0
+        warning = "the topics' present producer may use another key" if is_chosen_by_relay else ""
+        name = self._take("persistence_id", ranks, warning)
         if name is None:
             others = _alternatives(dict.fromkeys([*entities, *references]))
             reason = f"no key found, so events have no order{others}"
@@ -272,7 +291,7 @@ class _Guesser:
         required = {n for n, facts in table.columns.items() if not facts.nullable}
         filled = [n for n in ranks if len(table.values(n)) == len(table.rows)]
         usable = {name: ranks[name] for name in filled if table.rows or name in required}
-        warning = "a row without it is not published" if {*list(usable)[:1]} - required else ""
+        warning = "a row without it has no topic" if {*list(usable)[:1]} - required else ""
         if not self._take("tags_column", usable, warning):
             reason = f"one topic for all events{_alternatives(ranks, 'tags_column: ')}"
             self.found["tags"] = Guess("events", reason, bool(ranks))
@@ -299,9 +318,13 @@ def _alternatives(names: Collection[str], key: str = "") -> str:
     return f"; or {key}{', '.join(list(names)[:5])}" if names else ""
 
 
+def _is_record_key(name: str, ranks: Mapping[str, int]) -> bool:
+    return ranks[name] == 0 and not reference(name).members and "partition" not in plain_name(name)
+
+
 def _numbered_by(key: frozenset[str]) -> tuple[str, str] | None:
     """Split a unique key into an entity's id and its sequence number, if it is such a pair."""
-    numbers = {name for name in key if re.fullmatch(_SEQUENCE, _plain(name))}
+    numbers = {name for name in key if re.fullmatch(_SEQUENCE, plain_name(name))}
     return (min(key - numbers), min(numbers)) if len(numbers) == len(key - numbers) == 1 else None
 
 
@@ -339,10 +362,25 @@ def mappings(table: TableFacts, beside: Collection[TableFacts] = ()) -> Iterator
         is_binary = table.columns[reference(layout.payload).column].kind == "bytes"
         if is_binary != layout.binary:
             found["payload_format"] = Guess("bytes" if is_binary else "text")
-        yield found | dict(_missing_in(layout, table, custom))
+        yield found | dict(_missing_in(layout, table, custom)) | _own_order(layout, custom)
     if custom:
-        yield {"layout": Guess("custom"), **custom}
-        yield {"layout": Guess("custom"), **{k: custom[k] for k in custom if k != "sequence_nr"}}
+        numbered = {"layout": Guess("custom"), **custom}
+        both = [numbered, {key: numbered[key] for key in numbered if key != "sequence_nr"}]
+        # `columns.sent` needs a layout without sequence numbers.
+        is_polled = _is_outbox(table) and (mark_columns(table) or status_columns(table))
+        yield from reversed(both) if is_polled else both
+
+
+def _own_order(layout: Layout, custom: Guesses) -> Guesses:
+    """Return the table's id and time where the layout has none to order the backfill by."""
+    if layout.sequence_nr or layout.id:
+        return {}
+    keys = ("id",) if layout.timestamp else ("id", "timestamp", "timestamp_format")
+    return {key: custom[key] for key in keys if key in custom}
+
+
+def _is_outbox(table: TableFacts) -> bool:
+    return bool(re.search("outbox|outgoing|outbound", re.sub("[^a-z.]", "", str(table).lower())))
 
 
 def _missing_in(layout: Layout, table: TableFacts, custom: Guesses) -> Iterator[tuple[str, Guess]]:
@@ -370,8 +408,7 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
     name, kinds = re.sub("[^a-z]", "", table.name.lower()), _kinds(table)
     if re.search(_NOT_A_SOURCE, name) and "outbox" not in name:
         return 0
-    is_outbox = bool(re.search("outbox|outgoing|outbound", f"{table.schema.lower()} {name}"))
-    points = 10 * bool(_known_layouts(table, beside)) + 5 * is_outbox
+    points = 10 * bool(_known_layouts(table, beside)) + 5 * _is_outbox(table)
     payloads = _ranked(_PAYLOAD[:3], _DOCUMENTS, kinds)
     is_structured = any(
         kinds[one] != "text" or not table.rows or _holds_json(table, one) for one in payloads
@@ -383,7 +420,7 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
         topic or event_type,
         _ranked(_TYPE[:_TRUSTED], _STRINGS, kinds) or topic,
         _ranked(_KEY[:_TRUSTED], _SCALARS, kinds),
-        status_column(table) and _ranked(_PAYLOAD[:1], _DOCUMENTS, kinds),
+        (mark_columns(table) or status_columns(table)) and _ranked(_PAYLOAD[:1], _DOCUMENTS, kinds),
         any(map(_numbered_by, table.unique)),
     )
     count = sum(map(bool, signs))
@@ -393,9 +430,19 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
     return (1 if is_copy else points + count) if _Guesser(table).run() else 0
 
 
-def status_column(table: TableFacts) -> str | None:
-    """Return the column in which another relay seems to mark the rows that it has published."""
-    return next(iter(_ranked(_STATUS, (*_SCALARS, "time", "boolean"), _kinds(table))), None)
+def mark_columns(table: TableFacts) -> list[str]:
+    """Return the flags and times whose names say that a relay has sent the row."""
+    return list(_ranked((_MARK,), (*_STRINGS, "integer", "time", "boolean"), _kinds(table)))
+
+
+def status_columns(table: TableFacts) -> list[str]:
+    """Return the columns that seem to hold a row's state in another relay."""
+    return list(_ranked((_STATUS,), (*_STRINGS, "integer", "boolean"), _kinds(table)))
+
+
+def names_topic(name: str) -> bool:
+    """Return whether a column or path holds the name of a topic, judged by its own name."""
+    return bool(re.fullmatch(_TOPIC[0], plain_name(name)))
 
 
 def time_ms(value: object) -> int | None:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from ruamel.yaml.comments import CommentedMap
+from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 
 from bridge.ops.config_text import commented_yaml
@@ -18,6 +18,7 @@ _SECRETS: Final = {
     "DB_PASSWORD": r"(://[^:/@]*:)[^/]+(?=@)|([?&]passw(?:or)?d=)[^&]*",
     "DB_SSL_PASSWORD": r"([?&]ssl_?(?:key_)?password=)[^&]*()",
 }
+_CLEAN_UP: Final = "deletes published rows of this age; only if nothing else reads them"
 # Helm reads YAML 1.1, in which these words are no strings.
 _PLAIN: Final = re.compile(r'(?!(?i:y|n|yes|no|on|off)$)[A-Za-z_$/][\w$.:/@{}"-]*')
 
@@ -46,6 +47,11 @@ def proposal_yaml(
     journal.insert(0, *next(iter(source.items())))
     if columns := _section(proposal.columns):
         journal["columns"] = columns
+    if topics := _section(proposal.topics):
+        journal["topics"] = topics
+        if (age := proposal.delete_after_ms) is not None:
+            line = f"delete_after_ms: {age}  # {_CLEAN_UP}"
+            journal.yaml_set_comment_before_after_key("topics", line, indent=4 if url else 6)
     document = settings.document(journal) | {"app": _scalar(settings.app)}
     if url is None:
         document = {"config": document, "secretMounts": [secret], "init": {"enabled": True}}
@@ -68,10 +74,18 @@ def _mark(guess: Guess) -> str:
 
 def _scalar(value: Any) -> Any:
     if isinstance(value, list):
-        return value[0] if len(value) == 1 else value
+        return _scalar(value[0]) if len(value) == 1 else _inline(CommentedSeq(map(_scalar, value)))
+    if isinstance(value, dict):
+        return _inline(CommentedMap({_scalar(key): _scalar(one) for key, one in value.items()}))
     if not isinstance(value, str):
         return value
     return _literal(value) if _PLAIN.fullmatch(value) else DoubleQuotedScalarString(_literal(value))
+
+
+def _inline(collection: CommentedMap | CommentedSeq) -> CommentedMap | CommentedSeq:
+    """Keep a value on its key's line, before the comment."""
+    collection.fa.set_flow_style()
+    return collection
 
 
 def _literal(text: str) -> str:

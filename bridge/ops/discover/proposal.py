@@ -1,20 +1,30 @@
 """Choose the table and the ordering. The configuration model decides which are possible."""
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from os.path import commonprefix
 from typing import Any, Final
+
+from pydantic import ValidationError
 
 from bridge.config import Config
 from bridge.config.backends.known import backend_of
-from bridge.config.columns import layout_of
+from bridge.config.columns import Columns, layout_of
 from bridge.errors import ConfigError, SetupError
-from bridge.layouts import FixedTags
-from bridge.layouts.references import SCHEMA, TABLE
+from bridge.layouts import Layout
 from bridge.ops.config_text import validated
-from bridge.ops.discover.guessing import Guess, Guesses, likelihood, mappings, status_column
+from bridge.ops.discover.differences import moving_columns
+from bridge.ops.discover.guessing import (
+    Guess,
+    Guesses,
+    likelihood,
+    mappings,
+    mark_columns,
+    status_columns,
+)
+from bridge.ops.discover.poller import sent_guess, start_guess, topic_name
+from bridge.ops.discover.table_sets import is_archive, kept_apart, matches, pattern
 from bridge.ops.discover.tables import Obstacle, TableFacts
 from bridge.ops.text import printable
 
@@ -22,6 +32,7 @@ __all__ = ["JOURNAL", "Proposal", "Settings", "candidates", "not_found", "propos
 
 JOURNAL: Final = "outbox"
 _LISTED: Final = 8
+_WEEK_MS: Final = 7 * 24 * 3_600_000
 
 
 @dataclass(frozen=True)
@@ -43,27 +54,37 @@ class Proposal:
     """A valid configuration for one table, or for several of one shape.
 
     Attributes:
-        keys, columns: the journal's keys, and those of its ``columns``.
+        keys, columns, topics: the journal's keys, and those of its two sections.
         required: the obstacles that `bridge init` would meet.
         for_log: the further obstacles that ruled out reading the log.
+        for_trigger: the obstacles of a trigger, if that avoids changes that the log requires.
+        delete_after_ms: a value that the configuration would accept, if there is one.
     """
 
     config: Config
     table: TableFacts
     keys: Guesses
     columns: Guesses
+    topics: Guesses
     required: Sequence[Obstacle]
-    for_log: Sequence[Obstacle]
+    for_log: Sequence[Obstacle] = ()
+    for_trigger: Sequence[Obstacle] = ()
+    delete_after_ms: int | None = None
 
 
 def candidates(tables: Sequence[TableFacts], wanted: str | None) -> list[list[TableFacts]]:
-    """Return the tables that may be journals, grouped by shape, the likeliest first."""
+    """Return the tables that may be journals, grouped by shape, the likeliest first.
+
+    An archive is a group of its own, after all others.
+    """
     chosen = [t for t in tables if wanted in (t.name, str(t)) or not wanted]
     groups = defaultdict(list)
     for score, one in sorted(((likelihood(t, tables), t) for t in chosen), key=lambda s: -s[0]):
         if score or wanted:
             groups[frozenset((name, kind) for name, (kind, *_) in one.columns.items())].append(one)
-    return list(groups.values())
+    archives = [one for alike in groups.values() for one in alike if is_archive(one, alike)]
+    sources = ([one for one in alike if one not in archives] for alike in groups.values())
+    return [*filter(None, sources), *([one] for one in archives)]
 
 
 def not_found(tables: Sequence[TableFacts], wanted: str | None) -> SetupError:
@@ -88,10 +109,12 @@ def propose(
     table, problem = groups[0][0], "no column looks like a payload"
     for mapping in mappings(table, tables):
         options = []
-        for keys, columns in _options(settings, mapping, groups, tables):
-            journal = _values(keys) | ({"columns": _values(columns)} if columns else {})
+        for keys, columns, topics in _options(settings, mapping, groups, tables):
+            sections = {"columns": _values(columns), "topics": _values(topics)}
+            journal = {"url": settings.url, **_values(keys)}
+            journal |= {name: section for name, section in sections.items() if section}
             try:
-                config = validated(settings.document({"url": settings.url, **journal}))
+                config = validated(settings.document(journal))
             except ConfigError as error:
                 problem = error.what
                 continue
@@ -101,17 +124,23 @@ def propose(
                 reads_log = found.capabilities.reads_log
                 uses = {"pattern": is_pattern, "trigger": found.install, "log": reads_log}
                 required = [one for one in obstacles if uses.get(one.blocks, True)]
-                options.append(Proposal(config, table, keys, columns, required, ()))
+                option = Proposal(config, table, keys, columns, topics, required)
+                options.append(replace(option, delete_after_ms=_clean_up(settings, journal)))
         if options:
             best = min(options, key=_effort)
-            return replace(best, for_log=[o for o in options[0].required if o not in best.required])
+            for_log = [one for one in options[0].required if one not in best.required]
+            for_trigger = (
+                options[-1].required if _effort(best)[1] and best is not options[-1] else ()
+            )
+            return replace(best, for_log=for_log, for_trigger=for_trigger)
     hint = "name another table with --table, or write `columns` by hand"
     raise SetupError(printable(f"{table} cannot be read: {problem}"), hint, code="journal-unfit")
 
 
-def _effort(option: Proposal) -> tuple[bool, int]:
+def _effort(option: Proposal) -> tuple[bool, bool]:
     """Prefer what works now, and then grants to changes of the server."""
-    return bool(option.required), sum(not one.is_grant for one in option.required)
+    own = (one for one in option.required if one.blocks != "all")
+    return bool(option.required), any(not one.is_grant for one in own)
 
 
 def _options(
@@ -119,58 +148,57 @@ def _options(
     mapping: Guesses,
     groups: Sequence[Sequence[TableFacts]],
     tables: Sequence[TableFacts],
-) -> Iterator[tuple[Guesses, Guesses]]:
-    """Yield a journal's keys and its columns, the most desirable first."""
+) -> Iterator[tuple[Guesses, Guesses, Guesses]]:
+    """Yield a journal's keys, its columns and its topics, the most desirable first."""
     group, table = groups[0], groups[0][0]
+    columns = {key: guess for key, guess in mapping.items() if key != "layout"}
+    try:
+        layout = layout_of(mapping["layout"].value, Columns.model_validate(_values(columns)))
+    except ValidationError:  # `propose` reports it
+        yield {"layout": mapping["layout"]}, columns, {}
+        return
+    topics: Guesses = {}
+    if not layout.is_event_store:
+        topics["name"] = topic_name(table, mapping["layout"].value, layout)
+        if sent := sent_guess(table, layout, keeps_topics=topics["name"].value == "{tag}"):
+            columns["sent"] = sent
+    guess = None if "sent" in columns else start_guess(table, layout)
+    start = {"start": guess} if guess else {}
+    for members in (group, [table]) if len(group) > 1 else (group,):
+        schema, name = pattern([t.schema for t in members]), pattern([t.name for t in members])
+        matching = [t for t in tables if matches(schema, t.schema) and matches(name, t.name)]
+        if len(members) > 1 and (name == "*" or len(matching) != len(members)):
+            continue
+        reason = ""
+        if len(members) > 1:
+            reason = f"{_listed(members)}, and later matches; none may get copies of another's rows"
+        if others := [one for each in groups for one in each if one not in members]:
+            reason = f"{reason or 'the likeliest'}; or --table {_listed(others)}"
+        place = {"schema": Guess(schema or None), "table": Guess(name, reason, bool(reason))}
+        routed = kept_apart(columns, layout, table, *((schema, name) if members[1:] else ("", "")))
+        for ordering in _orderings(settings, table, layout):
+            yield {"layout": mapping["layout"]} | place | ordering | start, routed, topics
+
+
+def _orderings(settings: Settings, table: TableFacts, layout: Layout) -> list[Guesses]:
+    marks = (*mark_columns(table), *status_columns(table))
+    moving = [name for name in moving_columns(table, layout) if name in marks]
+    if moving and not layout.sequence_nr:
+        reason = f"wal would publish a row again when {moving[0]} moves it to another partition"
+        return [{"install": Guess("outbox", reason, True)}]
     logs = [name for name in backend_of(settings.url).orderings if name in ("wal", "binlog")]
     by_id = Guess("none", "no trigger, but misses rows that are deleted soon; or outbox", True)
     orderings = [{"ordering": Guess(name)} for name in logs]
-    orderings += [{"install": by_id}, {"install": Guess("outbox")}]
-    start = {}
-    if status := status_column(table):
-        reason = (
-            f"publishes again the rows that {status} marks as published by another relay; "
-            "`start: now` skips all present rows, so let that relay finish them first"
-        )
-        start["start"] = Guess("beginning", reason, True)
-    columns = {key: guess for key, guess in mapping.items() if key != "layout"}
-    for members in (group, [table]) if len(group) > 1 else (group,):
-        schema, name = _pattern([t.schema for t in members]), _pattern([t.name for t in members])
-        matching = [t for t in tables if _matches(schema, t.schema) and _matches(name, t.name)]
-        if len(members) > 1 and (name == "*" or len(matching) != len(members)):
-            continue
-        others = [one for each in groups for one in each if one not in members]
-        reason = f"{len(members)} tables of one shape" if len(members) > 1 else ""
-        if others:
-            reason = f"{reason or 'the likeliest'}; or --table {_listed(others)}"
-        place = {"schema": Guess(schema or None), "table": Guess(name, reason, bool(others))}
-        routed = _routed(columns, mapping, schema, name) if len(members) > 1 else columns
-        for ordering in orderings:
-            yield {"layout": mapping["layout"]} | place | ordering | start, routed
+    return [*orderings, {"install": by_id}, {"install": Guess("outbox")}]
 
 
-def _routed(columns: Guesses, mapping: Guesses, schema: str, name: str) -> Guesses:
-    """Give each of many tables its own topic, unless the rows name theirs."""
-    layout = layout_of(mapping["layout"].value, None)
-    if "tags_column" in columns or not isinstance(layout.tags, FixedTags):
-        return columns
-    parts = [part for part, glob in ((SCHEMA, schema), (TABLE, name)) if "*" in glob]
-    kept = {key: guess for key, guess in columns.items() if key != "tags"}
-    return kept | {"tags_column": Guess(parts, "a topic for each table; or tags: events", True)}
-
-
-def _pattern(names: list[str]) -> str:
-    """Return the only name, or a ``*`` between the words that all names begin and end with."""
-    if len(set(names)) == 1:
-        return names[0]
-    words = [re.findall("[A-Z]?[a-z]+|[0-9]+|.", name) for name in names]
-    start = commonprefix(words)  # noqa: RUF071 - no paths
-    end = commonprefix([one[len(start) :][::-1] for one in words])  # noqa: RUF071
-    return "".join([*start, "*", *reversed(end)])
-
-
-def _matches(pattern: str, name: str) -> bool:
-    return bool(re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), name))
+def _clean_up(settings: Settings, journal: dict[str, Any]) -> int | None:
+    """Return a `delete_after_ms` that the journal accepts; 0 is for a table without a time."""
+    for age in (_WEEK_MS, 0):
+        with suppress(ConfigError):
+            validated(settings.document(journal | {"delete_after_ms": age}))
+            return age
+    return None
 
 
 def _values(guesses: Guesses) -> dict[str, Any]:

@@ -1,11 +1,13 @@
 """Survey a database, and report the proposal."""
 
+import time
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from bridge.errors import SetupError
 from bridge.ops.config_text import app_name, validated
 from bridge.ops.discover.database import DatabaseSurvey
+from bridge.ops.discover.differences import differences
 from bridge.ops.discover.guessing import likelihood
 from bridge.ops.discover.output import proposal_yaml, url_without_secrets
 from bridge.ops.discover.proposal import JOURNAL, Proposal, Settings, candidates, not_found, propose
@@ -55,11 +57,21 @@ def discover_config(
     if helm:
         todo = [f'kubectl create secret generic {name}-db --from-literal=url="$DATABASE_URL"']
     record, parked = sample_record(proposal)
+    journal = proposal.config.journals[JOURNAL]
     advice = {
         "Before `bridge init`": [*(one.remedy for one in proposal.required), *todo],
         "To read the log without a trigger, or many tables, run discover again after this": [
             one.remedy for one in proposal.for_log
         ],
+        "Or, for a trigger in place of the log, run discover again after this": [
+            one.remedy for one in proposal.for_trigger
+        ],
+        "Compare with the table's present relay": differences(
+            proposal.table,
+            journal.effective_layout,
+            int(time.time() * 1000),
+            reads_wal=journal.ordering == "wal",
+        ),
         f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
     }
     no_record = "none: no row was read, so the guesses rest on names and types alone"
@@ -83,7 +95,8 @@ def _summary(proposal: Proposal) -> list[str]:
     journal = proposal.config.journals[JOURNAL]
     how = "with a trigger" if journal.install else "without a trigger"
     table = ".".join(filter(None, [journal.schema_name, journal.table]))
-    guesses = (proposal.keys | proposal.columns).items()
+    topics = {f"topics.{key}": guess for key, guess in proposal.topics.items()}
+    guesses = (proposal.keys | proposal.columns | topics).items()
     return [
         f"{table}: layout {journal.layout}, ordering {journal.effective_ordering}, {how}",
         *(f"Check {key}: {guess.value}: {guess.reason}" for key, guess in guesses if guess.unsure),

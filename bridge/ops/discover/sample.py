@@ -71,7 +71,10 @@ def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalR
             case TagColumn(name):
                 yield text(name)
 
-    key = text(layout.persistence_id[0])
+    *scope, own = layout.persistence_id
+    if (key := text(own)) is not None:
+        escaped = ((text(name) or "").replace("~", "~0").replace("/", "~1") for name in scope)
+        key = "/".join((*escaped, key))
     if key is None and layout.optional_key:
         key = text(layout.identity)
     headers = json.dumps({reference(name).header: text(name) for name in layout.headers})

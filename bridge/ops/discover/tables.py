@@ -1,12 +1,13 @@
 """The facts about a database from which a configuration is proposed."""
 
+import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from bridge.layouts.references import member_at, reference
 
-__all__ = ["ColumnFacts", "Obstacle", "SampledRow", "TableFacts", "value_at"]
+__all__ = ["ColumnFacts", "Obstacle", "SampledRow", "TableFacts", "plain_name", "value_at"]
 
 SampledRow = Mapping[str, str | bytes | None]
 """Values as the database prints them; bytes only in columns of kind ``bytes``."""
@@ -23,17 +24,25 @@ class ColumnFacts(NamedTuple):
     kind: str
     nullable: bool = False
     rises: bool = False
+    has_default: bool = False
 
 
 @dataclass(frozen=True)
 class TableFacts:
-    """A table, with its unique keys and a few rows. Only PostgreSQL has a `schema`."""
+    """A table, with its unique keys and a few rows. Only PostgreSQL has a `schema`.
+
+    Attributes:
+        partition_key: on PostgreSQL, the columns by which it or a partition is partitioned.
+        distinct: values of its status columns in more rows than the sampled ones.
+    """
 
     schema: str
     name: str
     columns: Mapping[str, ColumnFacts]
     unique: tuple[frozenset[str], ...] = ()
     rows: tuple[SampledRow, ...] = ()
+    partition_key: tuple[str, ...] = ()
+    distinct: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     def __str__(self) -> str:
         return f"{self.schema}.{self.name}".removeprefix(".")
@@ -41,6 +50,11 @@ class TableFacts:
     def values(self, name: str) -> list[object]:
         """Return the sampled values of a column or path, without NULL and empty strings."""
         return [found for row in self.rows if (found := value_at(row, name)) not in (None, "")]
+
+    def statuses(self, name: str) -> list[str]:
+        """Return the known values of a status column, sorted."""
+        found = {*self.distinct.get(name, ()), *map(str, self.values(name))}
+        return sorted(value for value in found if value and value.isprintable())
 
 
 class Obstacle(NamedTuple):
@@ -54,6 +68,11 @@ class Obstacle(NamedTuple):
     blocks: Literal["all", "log", "trigger", "pattern"]
     is_grant: bool
     remedy: str
+
+
+def plain_name(name: str) -> str:
+    """Return the name of a column or a path's last member, in lower case without separators."""
+    return re.sub("[^a-z0-9]", "", reference(name).header.lower())
 
 
 def value_at(row: SampledRow, name: str | None) -> object:

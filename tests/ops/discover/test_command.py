@@ -83,7 +83,7 @@ def test_the_unedited_output_relays_the_table(stage):
     stage.sql("CREATE TABLE orders (id int PRIMARY KEY, status text, data json)")
     stage.sql(_TABLE, _INSERT.format(1))
     found = discover(stage)
-    assert (found.code, "start: now" in found.err) == (0, True), found
+    assert (found.code, "Check sent: processed_at" in found.err) == (0, True), found
     assert f"ordering: {stage.log_ordering}" in found.out
     relay(stage)
     assert "--table" not in discover(stage).out  # bridge's own tables are no candidates
@@ -176,3 +176,64 @@ def test_sqlite(tmp_path, kafka, app):
     stage.bridge.call("init")
     stage.drain()
     assert stage.values() == {"o-1": [1]}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+def test_tenants_with_equal_ids_stay_apart_and_their_archives_stay_out(stage):
+    for tenant in ("a", "b"):
+        stage.sql(f"CREATE SCHEMA t_{tenant}", f"SET search_path = t_{tenant}", _TABLE)
+        table = f"t_{tenant}.outbox_messages"
+        stage.sql(f"ALTER TABLE {table} ADD aggregate_type text NOT NULL DEFAULT 'order'")
+        stage.sql(f"CREATE TABLE {table}_archive (LIKE {table})")
+    stage.sql("SET search_path = t_a", _INSERT.format(1))
+    assert "key: t_a/o-1" in discover(stage).out
+    stage.bridge.call("init")
+    stage.sql("SET search_path = t_b", _INSERT.format(1))
+    stage.sql("INSERT INTO t_a.outbox_messages_archive SELECT * FROM t_a.outbox_messages")
+    stage.drain()
+    assert stage.values() == {"t_a/o-1": [1], "t_b/o-1": [1]}
+    assert [dict(one.headers)["$schema"] for one in stage.records()] == [b"t_a", b"t_b"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+def test_a_row_that_its_mark_moves_to_another_partition_is_one_event(stage):
+    stage.sql(
+        _TABLE.replace(" PRIMARY KEY", "") + " PARTITION BY LIST ((processed_at IS NULL))",
+        "CREATE TABLE waiting PARTITION OF outbox_messages FOR VALUES IN (true)",
+        "CREATE TABLE done PARTITION OF outbox_messages DEFAULT",
+    )
+    assert "processed_at moves it to another partition" in discover(stage).err
+    stage.bridge.call("init")
+    stage.sql(_INSERT.format(1))
+    stage.drain()
+    stage.sql(_INSERT.format(2), "UPDATE outbox_messages SET processed_at = now()")
+    stage.drain()
+    assert stage.values() == {"o-1": [1, 2]}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+def test_a_second_trial_starts_afresh_under_another_app(stage):
+    stage.sql(_TABLE, _INSERT.format(1))
+    discover(stage)
+    relay(stage)
+    stage.bridge.call("uninstall", "--drop-events")
+    config, app = stage.bridge.config, f"{stage.app}-2"
+    text = config.read_text().replace("persistence_id: order_id", "persistence_id: event_type")
+    config.write_text(text.replace(f"app: {stage.app}", f"app: {app}"))
+    stage.bridge.call("init")
+    stage.drain()
+    assert OutboxStage(config.parent, stage.url, stage.servers, app).values() == {"Placed": [1, 2]}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+def test_a_sent_status_is_found_beyond_the_sampled_rows(stage):
+    stage.sql(
+        "CREATE TABLE outbox (id serial PRIMARY KEY, payload json NOT NULL, status text)",
+        "INSERT INTO outbox SELECT n, '[]', CASE n WHEN 1 THEN 'SENT' ELSE 'NEW' END "
+        "FROM generate_series(1, 50) n",
+    )
+    assert "sent: {status: SENT}" in discover(stage).out

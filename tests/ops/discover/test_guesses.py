@@ -145,11 +145,6 @@ def test_a_topic_column_with_gaps_is_not_used_because_rows_would_have_no_topic()
     assert "tags_column: topic" in unsure(found)["tags"]
 
 
-@pytest.mark.parametrize("column", ["processed_at:time?", "status", "is_published:boolean"])
-def test_rows_that_another_relay_has_published_are_pointed_out(column):
-    assert "start: now" in unsure(proposed(table("outbox", f"{PLAIN} {column}")))["start"]
-
-
 @pytest.mark.parametrize(
     "other",
     [

@@ -11,7 +11,7 @@ SET SESSION max_execution_time = {seconds}000
 -- name: columns
 SELECT '', table_name, column_name,
        IF(column_type IN ('binary(16)', 'tinyint(1)'), column_type, data_type),
-       is_nullable = 'YES', extra = 'auto_increment'
+       is_nullable = 'YES', extra = 'auto_increment', COALESCE(column_default, 'NULL') <> 'NULL'
 FROM information_schema.columns
 WHERE table_schema = DATABASE() AND table_name IN (
   SELECT table_name FROM information_schema.tables

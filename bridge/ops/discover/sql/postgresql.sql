@@ -8,7 +8,8 @@ SET LOCAL DateStyle = 'ISO'
 -- Generated columns are not in the WAL.
 SELECT n.nspname, c.relname, a.attname,
        CASE WHEN t.typtype = 'e' THEN 'enum' ELSE format_type(t.oid, NULL) END, NOT a.attnotnull,
-       a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid) ~ '^nextval', false)
+       a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid) ~ '^nextval', false),
+       coalesce(pg_get_expr(d.adbin, d.adrelid) !~ '^NULL', false)
 FROM pg_catalog.pg_class c
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
@@ -28,6 +29,18 @@ JOIN pg_catalog.pg_attribute a
   ON a.attrelid = c.oid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])
 WHERE i.indisunique AND i.indpred IS NULL AND i.indexprs IS NULL
 ORDER BY NOT i.indisprimary, 3
+
+-- name: partition_keys
+-- Each column of a partition key, also inside an expression, depends on its own table.
+SELECT DISTINCT n.nspname, c.relname, a.attname
+FROM pg_catalog.pg_partitioned_table p
+JOIN pg_catalog.pg_depend d
+  ON d.classid = 'pg_catalog.pg_class'::regclass AND d.objid = p.partrelid
+  AND d.refobjid = p.partrelid AND d.deptype = 'i'
+JOIN pg_catalog.pg_attribute a ON a.attrelid = p.partrelid AND a.attnum = d.objsubid
+JOIN pg_catalog.pg_class c ON c.oid = pg_partition_root(p.partrelid)
+JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+ORDER BY 3
 
 -- name: text
 left({column}::text, {limit})

@@ -2,7 +2,8 @@
 PRAGMA query_only = ON
 
 -- name: columns
-SELECT '', t.name, c.name, c.type, NOT c."notnull", c.pk = 1 AND upper(c.type) = 'INTEGER'
+SELECT '', t.name, c.name, c.type, NOT c."notnull", c.pk = 1 AND upper(c.type) = 'INTEGER',
+       c.dflt_value IS NOT NULL
 FROM sqlite_master t, pragma_table_info(t.name) c
 WHERE t.type = 'table' AND t.sql NOT LIKE 'CREATE VIRTUAL%'
 ORDER BY t.name, c.cid

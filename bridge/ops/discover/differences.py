@@ -1,0 +1,107 @@
+"""Warn where bridge would publish a table's rows differently than its present relay may."""
+
+import json
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+from bridge.layouts import Layout, reference
+from bridge.ops.discover.guessing import mark_columns, status_columns, time_ms
+from bridge.ops.discover.tables import SampledRow, TableFacts, plain_name, value_at
+
+__all__ = ["differences", "moving_columns"]
+
+_DUE: Final = (
+    "(available|scheduled?|due|visible|eligible|ready|delay(ed)?|defer(red)?)"
+    "(at|on|for|from|after|until|time|date|ms|seconds)*|notbefore|enqueuetime"
+    "|(deliver|send|publish|process|dispatch|run|execute|fire)(at|after)(utc|ms)?"
+)
+_NEVER_DUE: Final = ".*(expir|lock|lease|valid|timeout|deadline|creat|add|updat|modif|retain).*"
+_PLACEMENT: Final = "(kafka|target)?partition(key|id|no|number)?"
+_PLACEHOLDERS: Final = (None, "", "{}", "null", b"", b"{}")
+_CLOCK_SKEW_MS: Final = 60_000
+
+
+def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bool) -> list[str]:
+    """Return a sentence for each difference; none for an event store."""
+    if layout.is_event_store:
+        return []
+    found = [
+        f"Rows are published at once, also if {name} says that they are due later."
+        for name in _due_columns(table, layout, now_ms)
+    ]
+    if reads_wal and (moving := moving_columns(table, layout)):
+        found.append(
+            f"An UPDATE of {', '.join(moving)} can move a row to another partition, which "
+            "publishes it again. Stop such updates, or use `install: outbox` in place of `wal`."
+        )
+    if sign := _sign_of_update(table, layout):
+        found.append(
+            f"{sign}. If the application sets it by a later UPDATE, that is not published: "
+            "bridge sends the value of the INSERT."
+        )
+    if not (layout.id or layout.timestamp):
+        found.append(
+            "No id or time orders the present rows, so they may be published out of order. "
+            "Set `columns.id` or `timestamp`, or let the present relay finish them first."
+        )
+    if (name := layout.event_type) and _lacks_type(table, layout):
+        found.append(
+            f"The value is {layout.payload} alone, and {name} is the header ce_type. Consumers "
+            "that expect an envelope around it, or another header, must change."
+        )
+    return [*found, *_unread_columns(table, layout)]
+
+
+def moving_columns(table: TableFacts, layout: Layout) -> list[str]:
+    """Return the columns of the partition key that are no part of the event, and may change."""
+    return [name for name in table.partition_key if name not in layout.names]
+
+
+def _due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]:
+    for name, facts in table.columns.items():
+        plain, values = plain_name(name), table.values(name)
+        if name in status_columns(table):
+            if any(re.match("(?i)delay|defer", value) for value in table.statuses(name)):
+                yield name
+        elif facts.kind in ("time", "integer") and re.fullmatch(_DUE, plain):
+            yield name
+        elif facts.kind == "time" and name not in (layout.timestamp, *mark_columns(table)):
+            is_future = any((time_ms(one) or 0) > now_ms + _CLOCK_SKEW_MS for one in values)
+            if is_future and not re.fullmatch(_NEVER_DUE, plain):
+                yield name
+
+
+def _sign_of_update(table: TableFacts, layout: Layout) -> str | None:
+    name = reference(layout.payload).column
+    facts = table.columns[name]
+    if any(row[name] in _PLACEHOLDERS for row in table.rows):
+        return f"{name} is empty in some sampled rows"
+    if layout.id and table.rows and all(_holds_id(row, name, layout.id) for row in table.rows):
+        return f"{name} holds the row's {layout.id}, which the INSERT assigns"
+    return f"An INSERT may leave out {name}" if facts.nullable or facts.has_default else None
+
+
+def _holds_id(row: SampledRow, payload: str, id_column: str) -> bool:
+    with suppress(ValueError, RecursionError, AttributeError):
+        members = json.loads(row[payload] or "").items()
+        return any(name.lower().endswith("id") and str(v) == row[id_column] for name, v in members)
+    return False
+
+
+def _lacks_type(table: TableFacts, layout: Layout) -> bool:
+    """Return whether consumers cannot have got the type from the payload."""
+    types = ((value_at(row, layout.event_type), row) for row in table.rows)
+    return not table.rows or any(
+        found and str(found) not in str(value_at(row, layout.payload)) for found, row in types
+    )
+
+
+def _unread_columns(table: TableFacts, layout: Layout) -> Iterator[str]:
+    unread = [name for name in table.columns if name not in layout.names]
+    for name in unread:
+        if re.fullmatch(_PLACEMENT, plain_name(name)):
+            yield f"{name} is ignored: the hash of the key picks a record's partition."
+    if headers := [name for name in unread if "header" in plain_name(name)]:
+        yield f"No headers come from {', '.join(headers)}: `columns.metadata` needs a JSON object."

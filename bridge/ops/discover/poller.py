@@ -1,0 +1,116 @@
+"""Guess what the table's present relay does: its topics, and how it marks a row as sent."""
+
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+
+from bridge.config.columns import Columns, layout_of
+from bridge.envelope.topic_names import escape_tag
+from bridge.layouts import Layout, SentMark
+from bridge.ops.discover.guessing import Guess, mark_columns, names_topic, status_columns
+from bridge.ops.discover.tables import TableFacts, plain_name
+
+__all__ = ["sent_guess", "start_guess", "topic_name"]
+
+_SENT_VALUE: Final = (
+    "sent|published|processed|dispatched|delivered|relayed|produced|completed?|done|finished"
+    "|success(ful)?|succeeded|ok|acked|acknowledged|(send|publish)(success|completed?)"
+)
+_UNSENT_FLAG: Final = "(is)?(pending|un(sent|published|processed))"
+_LISTED: Final = 8
+
+
+def topic_name(table: TableFacts, name: str, layout: Layout) -> Guess:
+    """Return `topics.name` for an outbox table that is read with the layout of this name."""
+    column = layout.tag_column or ""
+    if name == "eventuate-tram":
+        reason = "new topics, because Tram's consumers expect an envelope that bridge does not send"
+        return Guess("{app}.{tag}", reason, True)
+    if not (names_topic(column) or name == "cap"):
+        reason = (
+            "new topics, because no column names one; for existing topics set `sent`, and "
+            '"{tag}" or topics.map'
+        )
+        return Guess("{app}.{tag}", reason, True)
+    reason = (
+        f"the existing topics that {column} names, so stop their producer first; "
+        '"{app}.{tag}" for a trial. `bridge check --connect` says if they need topics.partitioner'
+    )
+    if odd := [tag for tag in map(str, table.values(column)) if escape_tag(tag) != tag]:
+        reason += f"; {odd[0]} becomes {escape_tag(odd[0])}, unless topics.map names it"
+    return Guess("{tag}", reason, True)
+
+
+def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Guess | None:
+    """Return `columns.sent`; None if nothing hints at a poller, or its mark is unknown."""
+    # If two columns disagree, repeating a row is better than losing it.
+    marks = sorted(_marks(table, layout), key=lambda mark: sum(_sent_rows(table, *mark)))
+    if not marks:
+        if not keeps_topics or _unknown_marks(table):
+            return None
+        reason = "no column marks sent rows, so all present rows are published; or `start: now`"
+        return Guess(False, reason, True)
+    (column, value), *others = marks
+    sent = _sent_rows(table, column, value)
+    reason = f"marked rows are never published ({sum(sent)} of {len(sent)} sampled)"
+    if column in status_columns(table):
+        rest = [one for one in table.statuses(column) if one not in value[column]]
+        reason += f"; rows with {', '.join(rest[:_LISTED]) or 'any other value'} are published"
+    for other, its_value in others:
+        differs = _sent_rows(table, other, its_value) != sent
+        reason += f"; or {other}" + (", which marks other rows" if differs else "")
+    return Guess(value, reason, True)
+
+
+def start_guess(table: TableFacts, layout: Layout) -> Guess | None:
+    """Return `start` with a warning, for a table with a mark that `columns.sent` does not name."""
+    columns = [*(name for name, _ in _marks(table, layout)), *_unknown_marks(table)]
+    if not columns:
+        return None
+    column = columns[0]
+    reason = f"publishes again the rows that {column} marks as published by another relay; "
+    if not layout.is_event_store:
+        seen = ", ".join(table.statuses(column)[:_LISTED]) or "none"
+        reason += f"to skip them, add `sent: {{{column}: [VALUE]}}` to columns (seen: {seen}); "
+    reason += "`start: now` skips all present rows, so let that relay finish them first"
+    return Guess("beginning", reason, True)
+
+
+def _marks(table: TableFacts, layout: Layout) -> Iterator[tuple[str, Any]]:
+    """Yield columns with their values of `sent`. A status is best: failures may get a time too."""
+    for name in status_columns(table):
+        if sent := [v for v in table.statuses(name) if re.fullmatch(_SENT_VALUE, _word(v))]:
+            yield name, {name: sent}
+    for name, facts in table.columns.items():
+        if facts.kind == "boolean" and re.fullmatch(_UNSENT_FLAG, plain_name(name)):
+            yield name, {name: False}
+    for name in sorted(mark_columns(table), key=lambda name: table.columns[name].kind == "time"):
+        if name not in layout.names and _can_be_unset(table, name):
+            yield name, name
+
+
+def _unknown_marks(table: TableFacts) -> list[str]:
+    """Return the columns that may mark sent rows by values whose meaning only the user knows."""
+    codes = (name for name in mark_columns(table) if table.columns[name].kind != "time")
+    return [*status_columns(table), *codes]
+
+
+def _word(value: str) -> str:
+    return re.sub("[^a-z]", "", value.lower())
+
+
+def _can_be_unset(table: TableFacts, name: str) -> bool:
+    """A time that every insert sets, such as `published_at DEFAULT now()`, marks nothing."""
+    facts, sent = table.columns[name], _sent_rows(table, name, name)
+    values = set(map(str, table.values(name)))
+    if facts.kind == "boolean" or (facts.kind == "integer" and values <= {"0", "1"}):
+        return True
+    if any(sent) and not all(sent):
+        return True
+    # Strings such as Y and N need their values listed.
+    return facts.nullable and not facts.has_default and (facts.kind == "time" or any(sent))
+
+
+def _sent_rows(table: TableFacts, column: str, value: Any) -> list[bool]:
+    mark = layout_of("custom", Columns(sent=value)).sent or SentMark(column)
+    return [bool(re.match(mark.pattern, str(row.get(column)))) for row in table.rows]
