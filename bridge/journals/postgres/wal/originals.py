@@ -10,7 +10,7 @@ from typing import Any
 
 from psycopg import Connection, sql
 
-from bridge.core.model.rows import JournalRow, Original, UnreadableRow, original_of, with_fields
+from bridge.core.model.rows import JournalRow, Original, original_of
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import ReadQueries
@@ -21,16 +21,20 @@ from bridge.journals.postgres.wal.decoding import Decoder, WalRow, WholeRow
 from bridge.journals.postgres.wal.pgoutput import RelationMessage
 from bridge.journals.postgres.wal.rows import UnfitRowsError, WalRowConverter
 from bridge.journals.postgres.wal.slot import WalNames, reader_of
-from bridge.layouts import reference
+from bridge.journals.shared.originals import (
+    BACKFILL_BYTES,
+    as_bytes,
+    as_string,
+    event_ids,
+    remapped,
+    unfit,
+)
 
 __all__ = ["WalOriginals", "logged_originals"]
 
 _FILE = "originals"
 _FORMAT = "postgresql-1"
 """The version of an `Original`. A copy with another one is replayed as it was mapped."""
-
-_BACKFILL_BYTES = 134_217_728
-"""Limit for the originals of one table in a page, whose unmapped columns may have any size."""
 
 
 def logged_originals(
@@ -111,7 +115,7 @@ class WalOriginals:
             event_key=sql.SQL(mapped["event_key"]),
             wanted=self._has_id_of(sql.SQL(mapped["event_id"]), events),
             numbers=sql.Literal([one.sequence_nr for one in events]),
-            max_bytes=sql.Literal(_BACKFILL_BYTES),
+            max_bytes=sql.Literal(BACKFILL_BYTES),
         )
         times = {one.sequence_nr: one.timestamp_ms for one in events}
         for number, values in conn.execute(statement.encode(), binary=True):
@@ -119,9 +123,7 @@ class WalOriginals:
 
     def _has_id_of(self, event_id: sql.SQL, events: Sequence[JournalRow]) -> sql.Composable:
         """Return a cheap condition that holds for the events' rows."""
-        header = reference(self._table.layout.identity or "").header
-        ids = [dict(one.metadata).get(header, "") for one in events]
-        if not all(one and one.isascii() and one.isprintable() for one in ids):
+        if not (ids := event_ids(self._table.layout, events)):
             return sql.SQL("true")
         return sql.SQL("{} = ANY ({}::text[])").format(event_id, sql.Literal(ids))
 
@@ -135,28 +137,23 @@ class WalOriginals:
 
 
 def _remapped(copy: JournalRow, converter: WalRowConverter, row: WalRow) -> JournalRow:
-    """Return a copy's event. If the row no longer fits `columns`, a readable copy stands."""
     try:
         events, _ = converter.rows([row])
     except UnfitRowsError as e:
-        if isinstance(copy, UnreadableRow) or copy.payload is None:
-            return UnreadableRow.of(copy, e.problem, tags_known=False)
-        return copy
-    if not events:
-        return UnreadableRow.of(copy, "`columns` now marks its row as no event", tags_known=False)
-    return with_fields(events[0], sequence_nr=copy.sequence_nr, place=())
+        return unfit(copy, e.problem)
+    return remapped(copy, events)
 
 
 def _encoded(row: WholeRow) -> Original:
-    values = [None if value is None else _string(value) for value in row.values]
+    values = [None if value is None else as_string(value) for value in row.values]
     original = {"format": _FORMAT, "committed_ms": row.committed_ms, "values": values}
     if (relation := row.relation) is None:
         return original
     return original | {
         "oid": relation.oid,
-        "schema": _string(relation.schema),
-        "table": _string(relation.name),
-        "columns": [[_string(name), type_oid] for name, type_oid in relation.columns],
+        "schema": as_string(relation.schema),
+        "table": as_string(relation.name),
+        "columns": [[as_string(name), type_oid] for name, type_oid in relation.columns],
     }
 
 
@@ -165,16 +162,8 @@ def _decoded(original: Original | None) -> WholeRow | None:
         return None
     relation = None
     if "oid" in original:
-        columns = tuple((_bytes(name), type_oid) for name, type_oid in original["columns"])
-        names = _bytes(original["schema"]), _bytes(original["table"])
+        columns = tuple((as_bytes(name), type_oid) for name, type_oid in original["columns"])
+        names = as_bytes(original["schema"]), as_bytes(original["table"])
         relation = RelationMessage(original["oid"], columns, *names)
-    values = [None if value is None else _bytes(value) for value in original["values"]]
+    values = [None if value is None else as_bytes(value) for value in original["values"]]
     return WholeRow(relation, values, original["committed_ms"])
-
-
-def _string(value: bytes) -> str:
-    return value.decode("utf-8", "surrogateescape")  # it is in the database's encoding
-
-
-def _bytes(value: str) -> bytes:
-    return value.encode("utf-8", "surrogateescape")
