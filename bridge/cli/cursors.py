@@ -10,7 +10,6 @@ from bridge.cli.confirmation import (
     UNCHANGED,
     confirm,
     dry_run_option,
-    if_unknown_option,
     require_terminal,
     yes_option,
 )
@@ -25,11 +24,6 @@ if TYPE_CHECKING:
 __all__ = ["cursors"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
-
-_NOT_RECOVERED = (
-    "  not compared: events that are neither in the table nor in the retained log; if the relay "
-    "had not published them, they are lost"
-)
 
 
 @click.group()
@@ -226,7 +220,17 @@ def seal(state: CliState, journal: str | None, accepted: tuple[str, ...], *, yes
     is_flag=True,
     help="Match events by sequence number alone, for journals whose rows were rewritten.",
 )
-@if_unknown_option("events")
+@click.option(
+    "--if-unknown",
+    type=click.Choice(["skip", "publish"]),
+    help="Decide about events whose records retention may have deleted, and about rows that may "
+    "predate start: now.",
+)
+@click.option(
+    "--drop-events",
+    is_flag=True,
+    help="Go on without unpublished events that only the WAL or the binary log has held.",
+)
 @click.option(
     "--report",
     type=click.File("w", encoding="utf-8"),
@@ -242,6 +246,7 @@ def reanchor(
     same_history: bool,
     by_number: bool,
     if_unknown: "IfUnknown | None",
+    drop_events: bool,
     report: TextIO | None,
 ) -> None:
     """Resume after a database restore, failover or upgrade.
@@ -274,14 +279,17 @@ def reanchor(
                 click.echo(f"  {reanchorer.caveat}")
         else:
             reanchorer = Reanchorer(
-                state.config, name, by_number=by_number, report=report, if_unknown=if_unknown
+                state.config,
+                name,
+                by_number=by_number,
+                report=report,
+                if_unknown=if_unknown,
+                drop_events=drop_events,
             )
             stack.enter_context(closing(reanchorer))
             click.echo(f"journal {name}")
-            for line in reanchorer.findings.lines():
+            for line in reanchorer.lines():
                 click.echo(f"  {line}")
-            if state.config.journals[name].capabilities.numbers_events:
-                click.echo(_NOT_RECOVERED)
             if not dry_run:
                 reanchorer.require_decided()
         if dry_run:

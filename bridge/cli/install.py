@@ -65,6 +65,8 @@ def uninstall(
         click.echo(f"journal {name}: removed {removed}")
     if removal.lost:
         click.echo(f"journal {name}: dropped {removal.lost}")
+    if removal.unknown:
+        click.echo(f"journal {name}: {removal.unknown}")
     click.echo(f"journal {name}: uninstalled")
 
 

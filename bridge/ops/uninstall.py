@@ -2,11 +2,12 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 
 from bridge.config import Config
 from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.positions import Position
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.journal import Installer
@@ -30,10 +31,12 @@ class Removal:
     Attributes:
         objects: the database objects; none if the backend cannot list them.
         lost: describes the unpublished events that were dropped, if there were any.
+        unknown: describes events that may have been lost earlier, with a part of the log.
     """
 
     objects: list[str]
     lost: str | None
+    unknown: str | None = None
 
 
 def uninstall_journal(
@@ -46,8 +49,13 @@ def uninstall_journal(
     """
     installer = open_installer(config, name)
     before = installer.objects()
-    if drop_events and _has_slot(before):  # decoding may take hours, while the disk fills
-        at_risk: str | None = "any unpublished events that only the replication slot held"
+    has_binlog = config.journals[name].ordering == "binlog" and "table bridge_before" in before
+    position = _published_position(config, name) if has_binlog and not drop_events else None
+    if drop_events and (_has_slot(before) or has_binlog):  # reading the log may take hours
+        log = "binary log" if has_binlog else "replication slot"
+        at_risk: str | None = f"any unpublished events that only the {log} held"
+    elif has_binlog:
+        at_risk = _at_risk_in_binlog(installer, position)
     else:
         at_risk = _at_risk(config, name, installer)
     if at_risk and not drop_events:
@@ -55,9 +63,35 @@ def uninstall_journal(
         raise SetupError(
             what, f"{_DRAIN}, and release parked events; or {_OR_DROP}", code="events-present"
         )
+    unknown = None if at_risk else _lost_earlier(installer, position)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
-    return Removal([one for one in before if one not in after], at_risk)
+    return Removal([one for one in before if one not in after], at_risk, unknown)
+
+
+def _published_position(config: Config, name: str) -> Position | None:
+    with suppress(BridgeError):  # then all of the retained log counts as unpublished
+        if progress := _progress(config, name):
+            return progress.cursor.position
+    return None
+
+
+def _at_risk_in_binlog(installer: Installer, position: Position | None) -> str | None:
+    """Do as `_at_risk`, but from the cursor at once: the log before it may span weeks."""
+    try:
+        count = installer.only_in_log(position)
+    except (SetupError, OperatorError) as e:
+        return f"any unpublished events, which cannot be counted ({e.what})"
+    return f"the only copy of {_events(count)} not known to be published" if count else None
+
+
+def _lost_earlier(installer: Installer, position: Position | None) -> str | None:
+    """Describe a gap in the log. It is no reason to refuse: the installation cannot close it."""
+    try:
+        gap = installer.log_gap(position)
+    except (SetupError, OperatorError) as e:
+        gap = e.what
+    return gap and f"events may be unpublished: a part of the log cannot be read, because {gap}"
 
 
 def _at_risk(config: Config, name: str, installer: Installer) -> str | None:

@@ -289,7 +289,8 @@ def test_a_lockout_that_was_opened_is_refused_and_still_undone(managed):
     first.sql(f'GRANT CONNECT ON DATABASE "{make_url(first.url).database}" TO shop')
     first.bridge.call("init")
     assert "are lost" in _refused(first, _REANCHOR, "the roles shop can connect")
-    assert "they are lost" in first.bridge.call("cursors", "reanchor", "--yes")
+    _refused(first, ("cursors", "reanchor", "--yes"), "--drop-events")
+    assert "they are lost" in first.bridge.call("cursors", "reanchor", "--yes", "--drop-events")
     second.bridge.call("uninstall")
     assert first.sql(_GRANTS) == grants
     assert first.sql("SELECT FROM pg_namespace WHERE nspname LIKE 'bridge_sealed%'") == []

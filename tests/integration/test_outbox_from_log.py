@@ -92,7 +92,7 @@ def test_start_now_lists_no_row(outbox):
     outbox.configure(start="now")
     outbox.drain()
     assert outbox.values() == {"a": [3]}
-    assert outbox.verified() == {"before_start": 2, "compared": 1}
+    assert outbox.verified() == {"unidentified": 2, "compared": 1}
 
 
 def test_a_parked_event_whose_row_is_gone_is_replayed_from_its_dead_letter(outbox, kafka):
@@ -146,7 +146,9 @@ def test_after_a_lost_log_the_kept_rows_are_published_once_under_higher_numbers(
     assert outbox.bridge.end_of_run("relay", "--until-caught-up").code == 6
     outbox.bridge.call("init")
     outbox.write("a", 3, delete=True)
-    assert "they are lost" in outbox.bridge.run("cursors", "reanchor", "--yes")
+    refused = outbox.bridge.end_of_call("cursors", "reanchor", "--yes")
+    assert (refused.code, "--drop-events" in refused.err) == (6, True)
+    assert "they are lost" in outbox.bridge.run("cursors", "reanchor", "--yes", "--drop-events")
     outbox.write("a", 4)
     outbox.drain()
     assert outbox.values() == {"a": [1, 1, 2, 1, 3, 4]}

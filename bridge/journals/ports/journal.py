@@ -92,6 +92,21 @@ class Installer(Protocol):
         """Count the deleted events after a position, in a log that `uninstall` would release."""
         return 0
 
+    def skipped_by_new_cursor(self, position: Position | None) -> int:  # noqa: ARG002
+        """Count those of `only_in_log` that a re-anchoring would not read."""
+        return 0
+
+    def log_gap(self, position: Position | None) -> str | None:  # noqa: ARG002
+        """Return why a part of the log after a cursor cannot be read; None if all of it can.
+
+        A gap outlasts the `install` that replaces the log's start, until it is accepted.
+        """
+        return None
+
+    def accept_log_gap(self) -> None:
+        """Forget the gap, now that no cursor precedes it."""
+        return
+
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """Count the rows that bypassed the installed trigger, up to `limit`; 0 without one."""
         return 0

@@ -17,6 +17,7 @@ __all__ = [
     "NUMBERING_KEY",
     "Numbering",
     "digested_columns",
+    "other_start",
     "require_listed_columns",
     "warn_of_older_rows",
 ]
@@ -35,7 +36,7 @@ class Numbering:
         start: the configured ``start``, which decided what the backfill holds.
         last: the backfill's last number; the first event of the log gets the next.
         floor: with ``start: now``, the table's highest id or time at the first `bridge init`. Rows
-            up to it are in no backfill. None if there were no rows.
+            up to it are in no backfill, unless they have neither. None if there were no rows.
         listed_by: the `digested_columns` of the backfill's rows; None if it has none.
     """
 
@@ -57,12 +58,17 @@ class Numbering:
     def require_start(self, display_name: str, start: str) -> None:
         """Raise `SetupError` if a first cursor would not begin where the configuration says."""
         if start != self.start:
-            raise SetupError(
-                f"journal {display_name} has `start: {start}`, but `bridge init` ran with "
-                f"`start: {self.start}`",
-                "set it back, or run `bridge uninstall` and `bridge init`",
-                code="journal-unfit",
-            )
+            raise other_start(display_name, start, self.start)
+
+
+def other_start(display_name: str, configured: str, installed: str) -> SetupError:
+    """Return the error for a ``start`` that the installation cannot obey."""
+    return SetupError(
+        f"journal {display_name} has `start: {configured}`, but `bridge init` ran with "
+        f"`start: {installed}`",
+        "set it back, or run `bridge uninstall` and `bridge init`",
+        code="journal-unfit",
+    )
 
 
 def require_listed_columns(display_name: str, listed_by: str | None, layout: Layout) -> None:

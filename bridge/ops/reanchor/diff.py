@@ -36,6 +36,7 @@ from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
+from bridge.ops.reanchor.unknown_age import RowsOfUnknownAge
 
 __all__ = ["TopicDiff", "tag_topics"]
 
@@ -62,7 +63,7 @@ class TopicDiff:
         by_number: match events by sequence number alone, ignoring their content.
         report: receives each difference as a line of JSON.
         cursors: the current cursors; none if they are lost.
-        if_unknown: the decision for events whose records retention may have deleted.
+        if_unknown: the decision for events that have no record, but may have been published.
 
     Attributes:
         findings: the differences.
@@ -115,7 +116,10 @@ class TopicDiff:
         self.findings = DiffReport(report)
         renumbers = config.journals[journal].capabilities.numbers_events
         self._numbers = EventNumbers(config, journal) if renumbers else None
+        self._unknown_age: RowsOfUnknownAge | None = None
         try:
+            if renumbers and config.journals[journal].start == "now":
+                self._unknown_age = RowsOfUnknownAge(config, journal)
             if self._numbers is not None:
                 self._numbers.add_published(brokers)
             if cut_over is not None:
@@ -144,6 +148,15 @@ class TopicDiff:
         _, spans = tag_topics(self._config, self._journal, self._brokers)
         return _ends(spans) == _ends(self._spans)
 
+    def deletes_rows(self) -> bool:
+        """Return whether the application deletes rows, as far as the topics show.
+
+        An outbox table is assumed to. A journal that only lacks its newest events was restored.
+        """
+        if self._numbers is not None or self._index.has_deleted():
+            return True
+        return self.findings.count(Difference.LOST) > 0 and not self.matched
+
     def lost(self) -> Iterator[LostRecord]:
         """Return the records whose events the journal has lost, by entity and sequence number."""
         return self._index.lost()
@@ -153,6 +166,8 @@ class TopicDiff:
         self._index.close()
         if self._numbers is not None:
             self._numbers.close()
+        if self._unknown_age is not None:
+            self._unknown_age.close()
 
     def _needs_cut_over(self, why: str) -> OperatorError:
         return OperatorError(
@@ -197,17 +212,30 @@ class TopicDiff:
                 for topic in names.of_tags(row.tags):
                     self._index.match_by_payload(pid, topic, row.sequence_nr, payload)
             missing = self.row_filter.missing(row)
-            if missing.topics and not self.row_filter.is_parked(row):
+            if not missing.topics or self.row_filter.is_parked(row):
+                continue
+            if is_backfill and self._has_unknown_age(row):
+                self._add_unknown(row, missing.topics, Difference.UNKNOWN_AGE)
+            else:
                 self._add_missing(row, missing, row.timestamp_ms if is_timed else None)
+
+    def _has_unknown_age(self, row: JournalRow) -> bool:
+        if self._numbers is None or self._unknown_age is None:
+            return False
+        return self._numbers.identity_of(row) in self._unknown_age
+
+    def _add_unknown(self, row: JournalRow, topics: Sequence[str], kind: Difference) -> None:
+        self.findings.add_unknown(row, topics, kind)
+        if self._skips_unknown:
+            pid = persistence_id_bytes(row.persistence_id)
+            self._index.skip((topic, pid, row.sequence_nr) for topic in topics)
 
     def _add_missing(self, row: JournalRow, missing: MissingRecords, time_ms: int | None) -> None:
         pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
         absent = (topic for topic in missing.topics if topic not in missing.others)
         unknown = [topic for topic in absent if self._may_have_expired(topic, pid, number, time_ms)]
         if unknown:
-            self.findings.add_unknown(row, unknown)
-            if self._skips_unknown:
-                self._index.skip((topic, pid, number) for topic in unknown)
+            self._add_unknown(row, unknown, Difference.UNKNOWN)
         if certain := tuple(topic for topic in missing.topics if topic not in unknown):
             self.findings.add_missing(row, missing._replace(topics=certain))
 

@@ -10,11 +10,18 @@ from bridge.core.relay.reanchoring import require_reanchoring
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
+from bridge.journals.registry import open_installer
 from bridge.ops.reanchor.diff import TopicDiff
+from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
 
 __all__ = ["Reanchorer"]
+
+_NOT_RECOVERED = (
+    "not compared: events that are neither in the table nor in the retained log; if the relay "
+    "had not published them, they are lost"
+)
 
 
 class Reanchorer(CursorReset):
@@ -23,7 +30,8 @@ class Reanchorer(CursorReset):
     Args:
         by_number: match events by sequence number alone, ignoring their content.
         report: receives each difference as a line of JSON.
-        if_unknown: the decision for events whose records retention may have deleted.
+        if_unknown: the decision for events that have no record, but may have been published.
+        drop_events: go on without events that only a transaction log has held.
 
     Raises:
         FencedError: relays are running.
@@ -39,10 +47,16 @@ class Reanchorer(CursorReset):
         by_number: bool = False,
         report: TextIO | None = None,
         if_unknown: IfUnknown | None = None,
+        drop_events: bool = False,
     ) -> None:
         super().__init__(config, journal)
         self._by_number = by_number
         self._if_unknown = if_unknown
+        self._drops_events = drop_events
+        self._reads_log = config.journals[journal].ordering in {"wal", "binlog"}
+        self._log_loss = (
+            find_log_loss(config, journal, self._cursors) if self._reads_log else LogLoss()
+        )
         self._comparison = self._compare(report)
 
     @property
@@ -50,8 +64,28 @@ class Reanchorer(CursorReset):
         """The differences between the journal and its topics."""
         return self._comparison.findings
 
+    def lines(self) -> list[str]:
+        """Describe the differences, and the events that could not be compared."""
+        found, unseen = self.findings.lines(), self._log_loss.lines()
+        if self._config.journals[self._journal].capabilities.numbers_events:
+            unseen = unseen or [_NOT_RECOVERED]
+        if unseen:
+            return [*(found or ["the topics lack no event that could be read"]), *unseen]
+        return found or ["journal and topics agree"]
+
     def require_decided(self) -> None:
-        """Raise `OperatorError` if retention hides whether some events were published."""
+        """Raise `OperatorError` if events may be lost or duplicated, and no option allows that."""
+        if self._reads_log and not self._drops_events:
+            self._log_loss.require_none(self._journal, deletes_rows=self._comparison.deletes_rows())
+        if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_AGE)):
+            raise OperatorError(
+                f"journal {self._journal}: {count} rows have no record, and neither an id nor a "
+                "time that shows whether they predate `start: now`",
+                "add `--if-unknown publish`, which also publishes the rows from before the first "
+                "`bridge init` unless you delete them first, or `--if-unknown skip`, which loses "
+                "the later ones; `--dry-run --report FILE` lists them",
+                code="reanchor-refused",
+            )
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN)):
             raise OperatorError(
                 f"journal {self._journal}: {count} events have no record, but the topics' first "
@@ -71,6 +105,8 @@ class Reanchorer(CursorReset):
         """
         self.require_decided()
         self._begin(self._comparison.notes)
+        if self._reads_log:
+            open_installer(self._config, self._journal).accept_log_gap()
         if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
             self.close()
             self._comparison = self._compare()

@@ -15,7 +15,7 @@ from bridge.ops.reanchor.topic_index import LostRecord
 __all__ = ["MAX_LOST_ENTITIES", "DiffReport", "Difference", "IfUnknown"]
 
 IfUnknown = Literal["skip", "publish"]
-"""The operator's decision for events whose records retention may have deleted."""
+"""The operator's decision for events that have no record, but may have been published."""
 
 EXAMPLES = 10
 """Events of each kind that are printed."""
@@ -37,6 +37,10 @@ class Difference(Enum):
     UNKNOWN = (
         "unknown",
         "only in the journal, but retention may have deleted their records: see --if-unknown",
+    )
+    UNKNOWN_AGE = (
+        "unknown_age",
+        "only in the journal, but they may predate `start: now`: see --if-unknown",
     )
 
     def __init__(self, key: str, meaning: str) -> None:
@@ -71,12 +75,11 @@ class DiffReport:
         where = ", ".join(topics)
         self._add(kind, row.persistence_id, row.sequence_nr, where, {"topics": topics})
 
-    def add_unknown(self, row: JournalRow, topics: Sequence[str]) -> None:
-        """Add an event whose records retention may have deleted."""
-        where = ", ".join(topics)
-        self._add(
-            Difference.UNKNOWN, row.persistence_id, row.sequence_nr, where, {"topics": topics}
-        )
+    def add_unknown(
+        self, row: JournalRow, topics: Sequence[str], kind: Difference = Difference.UNKNOWN
+    ) -> None:
+        """Add an event that may have been published already; `kind` says why that is unknown."""
+        self._add(kind, row.persistence_id, row.sequence_nr, ", ".join(topics), {"topics": topics})
 
     def add_lost(self, record: LostRecord) -> None:
         """Add a record whose event is not in the journal. Call it in (entity, number) order.
@@ -98,7 +101,7 @@ class DiffReport:
         self._add(Difference.LOST, pid, number, where, location)
 
     def lines(self) -> list[str]:
-        """Format each kind with its count and first examples."""
+        """Format each kind with its count and first examples; none without a difference."""
         shown: list[str] = []
         for kind in Difference:
             if count := self._counts[kind]:
@@ -106,7 +109,7 @@ class DiffReport:
                 shown += [f"{'':14}{example}" for example in self._examples[kind]]
                 if count > EXAMPLES:
                     shown.append(f"{'':14}… and {count - EXAMPLES} more")
-        return shown or ["journal and topics agree"]
+        return shown
 
     def _add(
         self, kind: Difference, pid: str, number: int, where: str, location: Mapping[str, object]

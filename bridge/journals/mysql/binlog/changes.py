@@ -2,17 +2,19 @@
 
 import struct
 import uuid
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from io import SEEK_CUR
 
 from bridge.core.model.gtids import Gtid, SourceGtid
-from bridge.errors import BridgeError
-from bridge.journals.mysql.binlog.rows import LoggedRow, RowDecoder, UnreadableError
+from bridge.journals.mysql.binlog.compression import InflatedBody
+from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowDecoder, UnreadableError
 from bridge.journals.mysql.binlog.statements import (
+    CUT_OFF,
+    renamed_columns,
     rollback_target,
     savepoint,
     unlogged_change,
-    writes,
 )
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent
 
@@ -33,11 +35,36 @@ _COMMIT_TIME = 2**55 - 1  # the next bit is a flag
 # Types of events.
 _QUERY, _ROTATE, _XID, _LOAD_DATA, _TABLE_MAP, _INCIDENT = 2, 4, 16, 18, 19, 26
 _GTID, _XA_PREPARE, _COMPRESSED_TRANSACTION, _MARIADB_GTID = 33, 38, 40, 162
-_WRITE_ROWS = (23, 30)
+_COMPRESSED_QUERY = 165
+_QUERIES = (_QUERY, _LOAD_DATA, _COMPRESSED_QUERY)
+_WRITE_ROWS = (23, 30, 166, 169)
 _BEGINS, _ENDS = (_MARIADB_GTID, _GTID), (_XID, _XA_PREPARE)
-_COMPRESSED = range(165, 172)
 _HARMLESS = frozenset(
-    {3, 5, 13, 14, 15, 17, 24, 25, 27, 29, 31, 32, 35, 39, 41, 160, 161, 163, 164}
+    {
+        3,
+        5,
+        13,
+        14,
+        15,
+        17,
+        24,
+        25,
+        27,
+        29,
+        31,
+        32,
+        35,
+        39,
+        41,
+        160,
+        161,
+        163,
+        164,
+        167,
+        168,
+        170,
+        171,
+    }
 )
 """Updates and deletes, heartbeats, variables of statements, and events about the log's files."""
 
@@ -52,7 +79,10 @@ class BeginEntry:
 
 @dataclass(slots=True)
 class InsertEntry:
+    """Rows of the journal, or the reason why the log does not show them."""
+
     rows: list[LoggedRow]
+    unreadable: UnreadableError | None = None
 
 
 @dataclass(slots=True)
@@ -67,7 +97,20 @@ class RollbackEntry:
 
 @dataclass(slots=True)
 class EndEntry:
+    """The end of a transaction, or a statement that is one by itself.
+
+    Attributes:
+        prepares: the XA id under which a later entry commits or rolls back these rows.
+        completes: the XA id of the earlier rows that `committed` refers to.
+        renamed: the new names of the journal's columns, by their old names.
+        unreadable: why the journal may have got rows that the log does not show.
+    """
+
     committed: bool
+    prepares: str | None = None
+    completes: str | None = None
+    renamed: Mapping[str, str] | None = None
+    unreadable: UnreadableError | None = None
 
 
 Entry = BeginEntry | InsertEntry | SavepointEntry | RollbackEntry | EndEntry
@@ -78,14 +121,23 @@ class Interpreter:
 
     Args:
         table: database and name, as the server stores them.
+        decoder: without one, inserts have no rows.
+        side_effect: takes a statement and its session's database, and returns how it may have
+            inserted into the table. Without it, none is unreadable.
     """
 
-    def __init__(self, table: tuple[str, str], decoder: RowDecoder) -> None:
+    def __init__(
+        self,
+        table: tuple[str, str],
+        decoder: RowDecoder | None = None,
+        side_effect: Callable[[str, str], str | None] | None = None,
+    ) -> None:
+        self.display_name = ".".join(table)
         self._decoder = decoder
-        self._display_name = ".".join(table)
+        self._side_effect = side_effect
         self._table = table
-        self._standalone = False  # the transaction is one statement, without a commit event
-        self._inserted = False
+        self._standalone = True  # no commit event follows
+        self._xa_id = ""
         self._names = b"".join(bytes([len(n)]) + n + b"\0" for n in map(str.encode, table))
         self._descriptions: dict[bytes, bytes] = {}  # by table id, within one binlog file
 
@@ -94,28 +146,24 @@ class Interpreter:
 
         Args:
             with_rows: if False, an insert has no rows, and only its columns are checked.
-
-        Raises:
-            UnreadableError: from here on, the log does not show which rows were committed.
         """
         kind = event.kind
         if kind in _WRITE_ROWS:
             return self._inserts(event, with_rows=with_rows)
         if kind in _BEGINS:
             return self._begins(event)
-        if kind == _QUERY:
+        if kind in _QUERIES:
             return self._statement(*_query(event))
         if kind in _ENDS:
+            self._standalone = True
             committed = kind == _XID or event.body.read(1) != b"\0"  # in one phase
-            if self._inserted and not committed:
-                raise self._unreadable("they were inserted by a prepared transaction (XA)")
-            return EndEntry(committed)
+            return EndEntry(committed, prepares=None if committed else self._xa_id)
         if kind == _TABLE_MAP:
             self._map(event)
         elif kind == _ROTATE:  # a server that was restarted gives tables other ids
             self._descriptions.clear()
         elif kind not in _HARMLESS:
-            self._require_ignorable(event)
+            return self._unknown(event)
         return None
 
     def _map(self, event: BinlogEvent) -> None:
@@ -130,11 +178,14 @@ class Interpreter:
         description = self._descriptions.get(event.body.read(6))
         if description is None:
             return None
-        self._inserted = True
-        return InsertEntry(self._decoder.rows(event, description, decode=with_rows))
+        if self._decoder is None:
+            return InsertEntry([])
+        try:
+            return InsertEntry(self._decoder.rows(event, description, decode=with_rows))
+        except UnreadableError as e:
+            return InsertEntry([], e)
 
     def _begins(self, event: BinlogEvent) -> BeginEntry:
-        self._inserted = False
         if event.kind == _MARIADB_GTID:
             number, domain, flags = struct.unpack("<QIB", event.body.read(13))
             self._standalone = bool(flags & _STANDALONE)
@@ -145,61 +196,64 @@ class Interpreter:
         return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number), committed_us // 1000)
 
     def _statement(self, text: str, schema: str) -> Entry | None:
-        if text == "BEGIN" or text.startswith("XA START"):
-            self._standalone = False
+        if text == "BEGIN" or text.startswith("XA "):
+            return self._control(text)
         if why := unlogged_change(text, schema, self._table):
-            raise UnreadableError(
-                f"journal {self._display_name} {why}",
-                "check that `table` names the journal, run `bridge init`, then `bridge cursors "
-                "reanchor`: it publishes the missing events",
-                code="log-unreadable",
-            )
+            what = f"journal {self.display_name} {why}"
+            return self._unreadable(what, "check that `table` names the journal, and")
         if self._standalone or text in {"COMMIT", "ROLLBACK"}:
-            return EndEntry(committed=text != "ROLLBACK")
+            self._standalone = True
+            return EndEntry(text != "ROLLBACK", renamed=renamed_columns(text, schema, self._table))
         if name := savepoint(text):
             return SavepointEntry(name)
         if name := rollback_target(text):
             return RollbackEntry(name)
-        if writes(text, schema, self._table[0]):
-            raise self._as_text(text.split(maxsplit=1)[0])
+        how = self._side_effect(text, schema) if self._side_effect else None
+        # Each statement is an entry, so that their indexes do not depend on the catalog.
+        return InsertEntry([]) if how is None else self._as_text(text.split(maxsplit=1)[0], how)
+
+    def _control(self, text: str) -> EndEntry | None:
+        """Interpret BEGIN or an XA statement; the server prints an XA id the same way in each."""
+        _, verb, xa_id = [*text.split(maxsplit=2), "", ""][:3]
+        if verb in {"COMMIT", "ROLLBACK"}:
+            self._standalone = True
+            return EndEntry(verb == "COMMIT", completes=xa_id)
+        self._standalone, self._xa_id = False, xa_id
         return None
 
-    def _require_ignorable(self, event: BinlogEvent) -> None:
-        kind = event.kind
-        if kind == _LOAD_DATA:
-            raise self._as_text("LOAD DATA")
-        if kind in _COMPRESSED:
-            if self._descriptions:
-                raise self._unreadable("they are compressed (log_bin_compress)")
-        elif kind == _COMPRESSED_TRANSACTION:
-            raise self._unreadable("a transaction is compressed (binlog_transaction_compression)")
-        elif kind == _INCIDENT:
-            raise self._unreadable("the server says that changes are missing in its log")
-        elif not event.flags & _IGNORABLE:
-            raise self._unreadable(f"the log has an event of the unknown type {kind}")
+    def _unknown(self, event: BinlogEvent) -> Entry | None:
+        if event.kind == _INCIDENT:
+            why = "the server says that changes are missing in it"
+        elif event.kind == _COMPRESSED_TRANSACTION:
+            why = "a transaction is compressed in an unknown format"
+        elif event.flags & _IGNORABLE:
+            return None
+        else:
+            why = f"it has an event of the unknown type {event.kind}"
+        what = f"journal {self.display_name}: the binary log cannot be read: {why}"
+        return self._unreadable(what, "see the server's error log for the cause, and")
 
-    def _as_text(self, statement: str) -> BridgeError:
+    def _as_text(self, verb: str, how: str) -> Entry:
         return self._unreadable(
-            f"a statement ({statement.upper()}) was logged as text, not as the rows that it wrote "
-            "(binlog_format)"
+            f"journal {self.display_name}: a statement ({verb.upper()}) was logged as text, not as "
+            f"the rows that it wrote, and {how}",
+            "make every session use binlog_format = ROW. If only a privilege is missing, grant it "
+            "and start the relay; otherwise",
         )
 
-    def _unreadable(self, why: str) -> BridgeError:
-        return UnreadableError(
-            f"journal {self._display_name}: the binary log does not show which rows were "
-            f"committed: {why}",
-            "remove the cause, run `bridge init`, which sets a new start position, "
-            "then `bridge cursors reanchor`: it publishes the missing events; or use `ordering: "
-            "gaps`",
-            code="log-unreadable",
-        )
+    def _unreadable(self, what: str, first: str) -> Entry:
+        error = UnreadableError(what, f"{first} {SKIP_ENTRY}", code="log-unreadable")
+        return EndEntry(True, unreadable=error) if self._standalone else InsertEntry([], error)
 
 
 def _query(event: BinlogEvent) -> tuple[str, str]:
     """Return the start of a statement, and the session's database."""
-    body = event.body
+    body, end = event.body, event.end
     schema_length, status_length = _QUERY_HEADER.unpack_from(body.read(event.post_header))
     body.seek(status_length, SEEK_CUR)
     schema = body.read(schema_length + 1)[:-1]
-    text = body.read(min(event.end - body.tell(), WHOLE_BYTES))
-    return text.decode("utf-8", "replace"), schema.decode("utf-8", "replace")
+    if event.kind == _COMPRESSED_QUERY:
+        body = inflated = InflatedBody(body.read, end - body.tell())
+        end = inflated.end
+    text = body.read(min(end - body.tell(), WHOLE_BYTES)).decode("utf-8", "replace")
+    return text + (CUT_OFF if body.tell() < end else ""), schema.decode("utf-8", "replace")

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from contextlib import closing
 
-from bridge.core.model.limits import EventLimits
 from bridge.errors import BridgeError, SetupError
+from bridge.journals.mysql.binlog.changes import Interpreter
 from bridge.journals.mysql.binlog.gtid_range import end_now, log_status
-from bridge.journals.mysql.binlog.rows import RowDecoder, copied_columns
+from bridge.journals.mysql.binlog.rows import copied_columns
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.mysql.binlog.values import CHARSETS
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
@@ -23,8 +23,6 @@ _NEEDED = {
     "binlog_format": ("ROW", "statements are logged as text, without their rows"),
     "binlog_row_image": ("FULL", "rows are logged in part"),
     "binlog_row_metadata": ("FULL", "rows are logged without the names of their columns"),
-    "log_bin_compress": ("OFF", "rows are logged in a form that is not read"),
-    "binlog_transaction_compression": ("OFF", "rows are logged in a form that is not read"),
     "gtid_mode": ("ON", "transactions have no ids"),
     "binlog_order_commits": ("ON", "transactions become visible in another order than the log's"),
     "sync_binlog": ("1", "a crash can roll back commits that are already published"),
@@ -87,10 +85,11 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
 def check_dump(session: MysqlSession, url: str, table: MysqlTable) -> Iterator[Finding]:
     """Request the log as a relay does; call it if `check_log` has found no error."""
     is_mariadb = session.is_mariadb
-    decoder = RowDecoder(table.layout, table.table, EventLimits(), {}, is_mariadb=is_mariadb)
     name, end = (str(session.value("SELECT DATABASE()")), table.table), end_now(session)
     try:
-        stream = BinlogStream(url, name, end, decoder, is_mariadb=is_mariadb, silence=LogSilence())
+        stream = BinlogStream(
+            url, Interpreter(name), end, is_mariadb=is_mariadb, silence=LogSilence()
+        )
     except SetupError as e:
         yield error(e.what, e.hint or "", e.code)
         return

@@ -4,11 +4,11 @@ from functools import partial
 
 from bridge.journals.mysql.binlog.gtid_range import end_of_visible
 from bridge.journals.mysql.binlog.health import BinlogHealth
+from bridge.journals.mysql.binlog.installer import BinlogInstaller
 from bridge.journals.mysql.binlog.journal import BinlogJournal
 from bridge.journals.mysql.binlog.verify import open_binlog_source
 from bridge.journals.mysql.db.outbox_table import MysqlOutboxTable
 from bridge.journals.mysql.polling.factory import table_of
-from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.shared.factories import SqlFactories
 
 __all__ = ["FACTORIES"]
@@ -17,7 +17,7 @@ __all__ = ["FACTORIES"]
 FACTORIES = SqlFactories(
     table_of=table_of,
     new_reader=BinlogJournal,
-    new_installer=MysqlInstaller,
+    new_installer=BinlogInstaller,
     new_health=BinlogHealth,
     new_outbox=None,
     new_table=partial(MysqlOutboxTable, logged=end_of_visible),

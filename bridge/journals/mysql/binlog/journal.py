@@ -257,7 +257,7 @@ class BinlogJournal:
         except UnreadableError as e:
             numbering = numbering_of(live.session, self._reader)
             if numbering is None or position.last_number >= numbering.last:  # else it is replaced
-                discard_start(live.session, self._reader, e.what)
+                discard_start(live.session, self._reader, e.what, position.taken)
             raise
         if reached:
             self._silence.caught_up()

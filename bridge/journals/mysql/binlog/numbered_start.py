@@ -2,21 +2,25 @@
 
 The log may hold the only copy of an event. So `bridge init` replaces a start only after a reader
 has asked for that, and then keeps as much of the log as the server still has. A row that is in the
-log after the start is left out of the backfill.
+log after the start is left out of the backfill. So the backfill has the rows of unreadable entries.
 """
 
 from itertools import count, islice
 
 from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BinlogPosition
 from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.gaps import Gap, SkippedEntries, record_gap
 from bridge.journals.mysql.binlog.gtid_range import oldest_retained
 from bridge.journals.mysql.binlog.reader import pending_keys
 from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT
-from bridge.journals.mysql.binlog.rows import UnreadableError
 from bridge.journals.mysql.binlog.start import (
     ABANDONED,
     BEGAN,
     BLOCK_ROWS,
+    PURGED,
+    RESET,
+    STOPPED_AT,
     add_keys,
     discard_start,
     forget_keys,
@@ -83,20 +87,27 @@ class NumberedStart:
         """
         session, reader = self._session, self._reader
         if forget_reset_log(session, reader, self._table.table):
-            discard_start(session, reader, "the binary log was reset")
+            discard_start(session, reader, RESET)
         state = read_state(session, *reader)
         if {BEGAN, NUMBERING_KEY} <= state.keys() and not {_REQUESTED, ABANDONED} & state.keys():
             return
         request_start(session, reader, "`bridge init` has not finished")
         forget_keys(session, reader)
-        retained = None if ABANDONED in state else self._retained()
+        was_reset = state.get(ABANDONED) == RESET
+        retained = None if was_reset else self._retained()
         with open_snapshot(session, self._url) as (snapshot, seen, until):
             numbering = self._number_rows(snapshot, start)
         began = seen if retained is None else retained
-        self._remove_logged(began, until)
+        skipped = SkippedEntries(until)
+        self._remove_logged(began, until, skipped)
         with session.transaction():
+            if was_reset:
+                record_gap(session, reader, Gap(RESET, None))
+            elif BEGAN in state and GtidState.parse(state[BEGAN]) != began:
+                record_gap(session, reader, Gap(PURGED, retained))
+            skipped.store(session, self._table)
             write_state(session, reader, {BEGAN: str(began), NUMBERING_KEY: numbering.text})
-            for key in (_REQUESTED, ABANDONED, NOTED_EVENT):
+            for key in (_REQUESTED, ABANDONED, STOPPED_AT, NOTED_EVENT):
                 session.rows(load("state", "forget"), {**self._named, "key": key})
 
     def _retained(self) -> GtidState | None:
@@ -110,7 +121,7 @@ class NumberedStart:
         return None
 
     def _number_rows(self, snapshot: MysqlSession, start: str) -> Numbering:
-        """Number the backfill. With ``start: now``, it is what was written since the first init."""
+        """Number the backfill. With ``start: now``, it is what may be newer than the first init."""
         session, sql = self._session, self._sql
         earlier = numbering_of(session, self._reader)
         last = max(int(session.value(load("binlog", "clock_us"))), earlier.last if earlier else 0)
@@ -118,7 +129,7 @@ class NumberedStart:
             highest = snapshot.value(sql.get("binlog", "floor"))
             return Numbering(start, last, None if highest is None else int(highest))
         floor = earlier.floor if earlier and start == "now" else None
-        wanted = "TRUE" if floor is None else f"age > {floor}"
+        wanted = "TRUE" if floor is None else f"(COALESCE(age, 0) = 0 OR age > {floor})"
         warn_of_unknown_order(snapshot, self._table, sql, wanted)
         statement = sql.get("install", "keys_in_order", wanted=wanted)
         listed_by = None
@@ -129,15 +140,9 @@ class NumberedStart:
             listed_by = digested_columns(self._table.layout)
         return Numbering(start, last, floor, listed_by)
 
-    def _remove_logged(self, since: GtidState, until: GtidState) -> None:
+    def _remove_logged(self, since: GtidState, until: GtidState, skipped: SkippedEntries) -> None:
         """Take the rows that were inserted between two positions out of the backfill."""
-        session = self._session
-        if not session.value(load("binlog", "has_before"), self._named):
-            return
-        keys = pending_keys(session, self._url, self._table, since, until)
-        try:
-            while block := list(islice(keys, BLOCK_ROWS)):
-                session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})
-        except UnreadableError as e:
-            discard_start(session, self._reader, e.what)
-            raise
+        session, position = self._session, BinlogPosition(since)
+        keys = pending_keys(session, self._url, self._table, position, until, skipped)
+        while block := list(islice(keys, BLOCK_ROWS)):
+            session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})

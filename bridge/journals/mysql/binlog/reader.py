@@ -4,18 +4,22 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, NamedTuple
+from weakref import WeakMethod
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, progress_key
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.mysql.binlog.changes import Interpreter
 from bridge.journals.mysql.binlog.evaluation import RowEvaluator
-from bridge.journals.mysql.binlog.gtid_range import end_after
+from bridge.journals.mysql.binlog.gaps import SkippedEntries
+from bridge.journals.mysql.binlog.gtid_range import end_after, end_now, oldest_retained
 from bridge.journals.mysql.binlog.rows import RowDecoder, copied_columns
+from bridge.journals.mysql.binlog.side_effects import side_effect
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.mysql.binlog.transactions import Step, Transactions
 from bridge.journals.mysql.db.session import MysqlSession
@@ -172,6 +176,34 @@ class LogReader:
         return list(passed)
 
 
+@dataclass
+class _ServerLog:
+    """Implements `bridge.journals.mysql.binlog.transactions.Log`."""
+
+    session: MysqlSession
+    url: str
+    table: tuple[str, str]
+    decoder: RowDecoder
+    silence: LogSilence
+    display_name: str
+
+    def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
+        interpreter = Interpreter(self.table)
+        if decodes:
+            effect_of = partial(side_effect, self.session, self.table)
+            interpreter = Interpreter(self.table, self.decoder, effect_of)
+        is_mariadb = self.session.is_mariadb
+        return BinlogStream(
+            self.url, interpreter, after, is_mariadb=is_mariadb, silence=self.silence
+        )
+
+    def oldest(self) -> GtidState:
+        return oldest_retained(self.session)
+
+    def end(self) -> GtidState:
+        return end_now(self.session)
+
+
 def open_log(
     session: MysqlSession,
     url: str,
@@ -180,12 +212,14 @@ def open_log(
     *,
     as_keys: bool = False,
     silence: LogSilence | None = None,
+    skipped: SkippedEntries | None = None,
 ) -> LogReader:
     """Return a reader that has not started; it uses `session` for queries while it lives.
 
     Args:
         as_keys: see `RowEvaluator`.
         silence: a relay's; a command waits longer.
+        skipped: by default, the entries that `bridge init` has found unreadable.
     """
     found = session.rows(load("binlog", "stored_name"), {"table": table.table})
     if not found:
@@ -197,18 +231,10 @@ def open_log(
     [(database, name)], is_mariadb = found, session.is_mariadb
     charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
     decoder = RowDecoder(table.layout, table.table, limits.event, charsets, is_mariadb=is_mariadb)
-
-    def open_stream(state: GtidState) -> BinlogStream:
-        return BinlogStream(
-            url,
-            (database, name),
-            state,
-            decoder,
-            is_mariadb=is_mariadb,
-            silence=silence or LogSilence(),
-        )
-
-    transactions = Transactions(open_stream, table.row_maker, limits)
+    log = _ServerLog(session, url, (database, name), decoder, silence or LogSilence(), table.table)
+    skipped = skipped or SkippedEntries.stored(session, table)
+    transactions = Transactions(log, table.row_maker, limits, skipped)
+    decoder.later_renames = WeakMethod(transactions.later_renames)
     require_logged = partial(end_after, session, table.table)
     if copied_columns(table.layout):
         return LogReader(transactions, limits, require_logged, lambda rows: rows)
@@ -217,22 +243,32 @@ def open_log(
 
 
 def pending_rows(
-    session: MysqlSession, url: str, table: MysqlTable, position: BinlogPosition, until: GtidState
+    session: MysqlSession,
+    url: str,
+    table: MysqlTable,
+    position: BinlogPosition,
+    until: GtidState,
+    skipped: SkippedEntries | None = None,
 ) -> Iterator[JournalRow]:
     """Yield the rows of all transactions after `position`, up to the GTID set `until`.
 
     Raises:
         GoneError: some of them are no longer in the binary log.
     """
-    yield from _rows_until(open_log(session, url, table, _BLOCK), position, until)
+    yield from _rows_until(open_log(session, url, table, _BLOCK, skipped=skipped), position, until)
 
 
 def pending_keys(
-    session: MysqlSession, url: str, table: MysqlTable, since: GtidState, until: GtidState
+    session: MysqlSession,
+    url: str,
+    table: MysqlTable,
+    position: BinlogPosition,
+    until: GtidState,
+    skipped: SkippedEntries | None = None,
 ) -> Iterator[str]:
     """Do as `pending_rows`, but yield the keys of events without sequence numbers."""
-    log = open_log(session, url, table, _WHOLE_VALUES, as_keys=True)
-    for row in _rows_until(log, BinlogPosition(since), until):
+    log = open_log(session, url, table, _WHOLE_VALUES, as_keys=True, skipped=skipped)
+    for row in _rows_until(log, position, until):
         yield row.persistence_id
 
 

@@ -6,12 +6,15 @@ values of `bridge` and `actor-ts` form raw rows as they are; `evaluation` maps a
 
 import hashlib
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import closing
 from io import SEEK_CUR
 from typing import Any, NamedTuple
+from weakref import WeakMethod
 
 from bridge.core.model.limits import MAX_ID_BYTES, EventLimits, stand_in_id
 from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.compression import InflatedBody
 from bridge.journals.mysql.binlog.plain_values import Field, plain_fields, plain_values
 from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
 from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
@@ -20,13 +23,26 @@ from bridge.journals.shared.page_builder import Content
 from bridge.journals.shared.row_mapper import RawRow, usable_id
 from bridge.layouts import LAYOUTS, Layout
 
-__all__ = ["LoggedRow", "RowDecoder", "RowValues", "UnreadableError", "copied_columns"]
+__all__ = [
+    "SKIP_ENTRY",
+    "LoggedRow",
+    "RowDecoder",
+    "RowValues",
+    "UnreadableError",
+    "copied_columns",
+]
+
+SKIP_ENTRY = (
+    "run `bridge init`, then `bridge cursors reanchor`: it publishes the later events, and those "
+    "rows of this entry that are still in the table"
+)
 
 _KEY_AND_PAYLOAD = ("persistence_id", "sequence_nr", "payload", "tags")
 
 _ID, _PAYLOAD, _UNREAD = 0, 2, 8
 _NUMBERS = (1, 4)  # indexes of the sequence number and the time
-_WRITE_ROWS_V2 = 30
+_WRITE_ROWS_V2 = (30, 169)
+_COMPRESSED_ROWS = (166, 169)
 _MAX_HASHED_ID = 16_777_216  # a longer id is skipped, and counts as NULL
 _INT64 = range(-(2**63), 2**63)
 
@@ -49,6 +65,8 @@ class RowValues(NamedTuple):
 
 LoggedRow = BinlogRow | RowValues
 
+_Renames = Callable[[], Generator[Mapping[str, str], None, None]]
+
 
 def copied_columns(layout: Layout) -> tuple[str, ...] | None:
     """Return the columns that form a raw row as they are; None if the layout needs SQL."""
@@ -63,6 +81,10 @@ class RowDecoder:
     Args:
         display_name: the journal's name in messages.
         charsets: of the server, by the id of a collation.
+
+    Attributes:
+        later_renames: yields the new column names of each ALTER TABLE after the current event. It
+            is weak, because the method's object holds this decoder.
     """
 
     def __init__(
@@ -74,6 +96,8 @@ class RowDecoder:
         *,
         is_mariadb: bool,
     ) -> None:
+        self.later_renames: WeakMethod[_Renames] | None = None
+        self._never_renamed: list[str] | None = None
         copied = copied_columns(layout)
         self._is_copied = copied is not None
         self._names = list(dict.fromkeys(name.lower() for name in copied or layout.names))
@@ -106,6 +130,9 @@ class RowDecoder:
             body, end = event.body, event.end
             if not decode:
                 return []
+            if event.kind in _COMPRESSED_ROWS:
+                body = inflated = InflatedBody(body.read, end - body.tell())
+                end = inflated.end
             if not self._is_copied:
                 return [
                     RowValues(
@@ -120,15 +147,15 @@ class RowDecoder:
         except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
                 f"journal {self._display_name}: a row in the binary log cannot be read: {e}",
-                "correct the table or the setting, run `bridge init`, which sets a new start "
-                "position, then `bridge cursors reanchor`; or use `ordering: gaps`",
+                "if a column was renamed, put its new name into `columns` and start the relay. "
+                f"Otherwise correct the table or the setting, and {SKIP_ENTRY}",
                 code="log-unreadable",
             ) from None
 
     def _read_header(self, event: BinlogEvent, description: bytes) -> None:
         """Skip to the first row, and prepare for its columns."""
         body = event.body
-        if event.kind == _WRITE_ROWS_V2:
+        if event.kind in _WRITE_ROWS_V2:
             body.seek(event.post_header - 8, SEEK_CUR)
             body.seek(int.from_bytes(body.read(2), "little") - 2, SEEK_CUR)
         else:
@@ -136,6 +163,7 @@ class RowDecoder:
         present = body.read((packed_integer(body) + 7) // 8)
         if self._described != (description, present):
             columns = logged_columns(description, self._charsets, is_mariadb=self._is_mariadb)
+            self._rename(columns)
             logged = self._logged(columns, int.from_bytes(present, "little"))
             self._readers = [self._reader(column) for column in logged]
             slots = [at for at, _ in self._readers]
@@ -144,6 +172,21 @@ class RowDecoder:
             else:
                 self._columns = [logged[slots.index(at)] for at in range(self._unread)]
             self._described = (description, present)
+
+    def _rename(self, columns: Sequence[LoggedColumn]) -> None:
+        """Give the columns their later names, as far as the layout needs that."""
+        logged = names = [column.name.lower() for column in columns]
+        find = self.later_renames() if self.later_renames else None
+        if find is None or set(self._names) <= set(logged) or logged == self._never_renamed:
+            return
+        with closing(find()) as statements:
+            for renamed in statements:
+                names = [renamed.get(name, name) for name in names]
+                if set(self._names) <= set(names):
+                    for column, name in zip(columns, names, strict=True):
+                        column.name = name
+                    return
+        self._never_renamed = logged
 
     def _values(self, body: Body, end: int) -> Iterator[list[Value]]:
         readers = self._readers

@@ -12,7 +12,9 @@ from itertools import islice
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now
+from bridge.journals.mysql.binlog.deleted_events import DeletedEvents
+from bridge.journals.mysql.binlog.gaps import SKIPPED, Gap, SkippedEntries, record_gap
+from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now, oldest_retained
 from bridge.journals.mysql.binlog.reader import open_log, pending_rows
 from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT, require_same_log
 from bridge.journals.mysql.db.column_sql import stored_id
@@ -28,6 +30,9 @@ __all__ = [
     "ABANDONED",
     "BEGAN",
     "BLOCK_ROWS",
+    "PURGED",
+    "RESET",
+    "STOPPED_AT",
     "add_keys",
     "discard_start",
     "forget",
@@ -46,6 +51,12 @@ BEGAN = "binlog_began"
 ABANDONED = "binlog_given_up"
 """Key of the reason why the log cannot be read from the start position."""
 
+STOPPED_AT = "binlog_stopped_at"
+"""Key of the GTIDs that a reader had read when it met an unreadable entry."""
+
+RESET = "the binary log was reset"
+PURGED = "the server no longer has that part of the binary log"
+
 _ANY = PageLimits(max_rows=1_000, max_bytes=1_048_576)
 
 
@@ -55,20 +66,42 @@ def start_position(session: MysqlSession, reader: tuple[str, str]) -> GtidState 
     return None if found is None else GtidState.parse(found)
 
 
-def discard_start(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
-    """Make the next `bridge init` set a new start, because this one leads to unreadable events."""
-    write_state(session, reader, {ABANDONED: why})
+def discard_start(
+    session: MysqlSession, reader: tuple[str, str], why: str, taken: GtidState | None = None
+) -> None:
+    """Make the next `bridge init` set a new start, because the log after `taken` is unreadable."""
+    stopped = {} if taken is None else {STOPPED_AT: str(taken)}
+    write_state(session, reader, {ABANDONED: why, **stopped})
 
 
 def renew_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
-    """Set the start to now, unless everything after an earlier start can still be read."""
+    """Set a new start, unless everything after an earlier start can still be read.
+
+    It is now, unless that would leave out deleted events after an unreadable entry.
+    """
     reader = table.reader or ("", "")
-    began = start_position(session, reader)
-    abandoned = bool({ABANDONED, NUMBERING_KEY} & read_state(session, *reader).keys())
+    began, state = start_position(session, reader), read_state(session, *reader)
+    abandoned = bool({ABANDONED, NUMBERING_KEY} & state.keys())
     was_reset = forget_reset_log(session, reader, table.table)
-    if began is None or abandoned or was_reset or not is_available(session, url, table, began):
-        forget(session, reader)
+    if not (
+        began is None or abandoned or was_reset or not is_available(session, url, table, began)
+    ):
+        return
+    stopped = GtidState.parse(state[STOPPED_AT]) if STOPPED_AT in state else None
+    if was_reset:
+        record_gap(session, reader, Gap(RESET, None))
+    elif ABANDONED in state:
+        why = f"of an unreadable entry ({state[ABANDONED]})"
+        record_gap(session, reader, Gap(why, end_now(session)))
+    elif began is not None:
+        record_gap(session, reader, Gap(PURGED, oldest_retained(session)))
+    if stopped is not None and (was_reset or not _has_deleted(session, url, table, sql, stopped)):
+        stopped = None
+    forget(session, reader)
+    if stopped is None:
         _set_start(session, url, table, sql)
+    else:
+        _set_earlier_start(session, url, table, sql, stopped)
 
 
 def forget_reset_log(session: MysqlSession, reader: tuple[str, str], display_name: str) -> bool:
@@ -83,7 +116,7 @@ def forget_reset_log(session: MysqlSession, reader: tuple[str, str], display_nam
 
 def is_available(session: MysqlSession, url: str, table: MysqlTable, began: GtidState) -> bool:
     """Return whether the server has the whole log after these GTIDs."""
-    log = open_log(session, url, table, _ANY)
+    log = open_log(session, url, table, _ANY, skipped=SkippedEntries())
     try:
         log.check(BinlogPosition(began))
     except OperatorError:
@@ -104,6 +137,32 @@ def _set_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlSta
                 add_keys(session, reader, block)
         _copy_keys(snapshot, session, sql, reader)
     write_state(session, reader, {BEGAN: str(began)})
+
+
+def _has_deleted(
+    session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements, since: GtidState
+) -> bool:
+    if not is_available(session, url, table, since):
+        return False
+    deleted, until = DeletedEvents(session, url, table, sql), end_now(session)
+    return deleted.count(BinlogPosition(since), until, SkippedEntries(until)) > 0
+
+
+def _set_earlier_start(
+    session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements, began: GtidState
+) -> None:
+    """Record the current rows as the backfill, except those that the log shows after `began`."""
+    reader = table.reader or ("", "")
+    with open_snapshot(session, url) as (snapshot, _, until):
+        _copy_keys(snapshot, session, sql, reader)
+    skipped = SkippedEntries(until)
+    logged = pending_rows(session, url, table, BinlogPosition(began), until, skipped)
+    keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in logged)
+    while block := list(islice(keys, BLOCK_ROWS)):
+        session.rows(load("binlog", "remove_before_events"), {**_named(reader), "keys": block})
+    with session.transaction():
+        skipped.store(session, table)
+        write_state(session, reader, {BEGAN: str(began)})
 
 
 @contextmanager
@@ -149,7 +208,7 @@ def require_same_start(
 def forget(session: MysqlSession, reader: tuple[str, str]) -> None:
     """Delete the start position, its backfill keys and the recorded log event."""
     named = _named(reader)
-    for key in (BEGAN, ABANDONED, NOTED_EVENT, NUMBERING_KEY):
+    for key in (BEGAN, ABANDONED, STOPPED_AT, SKIPPED, NOTED_EVENT, NUMBERING_KEY):
         session.rows(load("state", "forget"), {**named, "key": key})
     forget_keys(session, reader)
 

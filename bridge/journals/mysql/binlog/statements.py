@@ -3,7 +3,19 @@
 import re
 from collections.abc import Iterator
 
-__all__ = ["rollback_target", "savepoint", "unlogged_change", "writes"]
+__all__ = [
+    "CUT_OFF",
+    "plain_target",
+    "renamed_columns",
+    "rollback_target",
+    "savepoint",
+    "target_of",
+    "unlogged_change",
+    "writes",
+]
+
+CUT_OFF = "\0…"
+"""Ends a statement of which only the start was read."""
 
 _BLANK = r"(?:\s|\(|/\*.*?\*/|--[^\n]*\n|#[^\n]*\n)*"
 _FLAGS = re.IGNORECASE | re.DOTALL
@@ -19,6 +31,27 @@ _WRITES = re.compile(
 _TARGET = re.compile(
     _BLANK + r"(?:INSERT|REPLACE|UPDATE|LOAD\b.*?\bINTO\s+TABLE)\s+"
     rf"(?:(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\s+)*{_TABLE}",
+    _FLAGS,
+)
+_DELETED = re.compile(
+    _BLANK + rf"DELETE\s+(?:(?:LOW_PRIORITY|QUICK|IGNORE)\s+)*FROM\s+{_TABLE}", _FLAGS
+)
+_ONE_TABLE = re.compile(rf"\s+(?:(?:AS\s+)?{_NAME}\s+)?SET\b", _FLAGS)
+_QUOTED = re.compile(r"""(`[^`]*`|"[^"]*"|/\*M?!)|'[^']*'|/\*.*?\*/|(?:--\s|#)[^\n]*""", _FLAGS)
+_INDIRECT = re.compile(r"SELECT\b|\bTABLE\b|/\*|--|#", _FLAGS)
+_CALL = re.compile(r"""([\w$.`"]+)\s*\(""")
+_QUALIFIER = re.compile(r"\.\s+")
+_BUILT_IN = re.compile(
+    "VALUES?|IN|AND|OR|NOT|WHERE|WHEN|THEN|ELSE|IF|IFNULL|NULLIF|COALESCE|CAST|CONVERT|CONCAT"
+    "|LOWER|UPPER|LEAST|GREATEST|ROUND|HEX|UNHEX|UUID|NOW|CURRENT_TIMESTAMP|UTC_TIMESTAMP"
+    "|UNIX_TIMESTAMP|FROM_UNIXTIME|DATE_ADD|DATE_SUB|LAST_INSERT_ID|NAME_CONST|JSON_OBJECT|JSON_SET",
+    re.IGNORECASE,
+)
+"""Keywords and common functions of the server. Any other name may be a stored function's."""
+
+_NEW_COLUMN = re.compile(
+    rf"\bRENAME\s+COLUMN\s+(?:IF\s+EXISTS\s+)?({_NAME})\s+TO\s+({_NAME})"
+    rf"|\bCHANGE\s+(?:COLUMN\s+)?(?:IF\s+EXISTS\s+)?({_NAME})\s+({_NAME})",
     _FLAGS,
 )
 _RENAME = re.compile(_BLANK + rf"RENAME\b{_BLANK}TABLES?\b", _FLAGS)
@@ -48,6 +81,36 @@ def writes(statement: str, schema: str, database: str) -> bool:
         return False
     target = _TARGET.match(statement)
     return (_qualified(target[1], schema)[0] if target else schema) == database
+
+
+def target_of(statement: str, schema: str) -> tuple[str, str] | None:
+    """Return the database and name of the first table that a statement writes to, if it has one."""
+    target = _TARGET.match(statement) or _DELETED.match(statement)
+    return _qualified(target[1], schema) if target else None
+
+
+def plain_target(statement: str, schema: str) -> tuple[str, str] | None:
+    """Return a statement's table if it certainly uses no other table and no stored function."""
+    if (target := _TARGET.match(statement)) is None or statement.endswith(CUT_OFF):
+        return None
+    rest = statement[target.end() :]
+    if "\\'" not in rest and '\\"' not in rest:  # else `sql_mode` decides where a string ends
+        rest = _QUOTED.sub(lambda found: found[1] or " ", rest)
+    is_update = re.match(_BLANK + "UPDATE", statement, _FLAGS)
+    if _INDIRECT.search(rest) or (is_update and not _ONE_TABLE.match(rest)):
+        return None
+    calls = _CALL.findall(_QUALIFIER.sub(".", rest))
+    return _qualified(target[1], schema) if all(map(_BUILT_IN.fullmatch, calls)) else None
+
+
+def renamed_columns(statement: str, schema: str, table: tuple[str, str]) -> dict[str, str]:
+    """Return the new names that a statement gives to columns of a table; all in lower case."""
+    altered = _ALTER.match(statement)
+    if altered is None or _qualified(altered[1], schema) != table:
+        return {}
+    clauses = _QUOTED.sub(lambda found: found[1] or " ", altered[2])
+    pairs = (filter(None, names) for names in _NEW_COLUMN.findall(clauses))
+    return {_qualified(old, "")[1].lower(): _qualified(new, "")[1].lower() for old, new in pairs}
 
 
 def savepoint(statement: str) -> str | None:

@@ -20,7 +20,6 @@ from bridge.drivers.renewable_url import current_login, current_url
 from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.mysql.binlog.changes import Entry, Interpreter
 from bridge.journals.mysql.binlog.gtid_range import GoneError
-from bridge.journals.mysql.binlog.rows import RowDecoder
 from bridge.journals.mysql.binlog.wire import BinlogEventReader
 from bridge.journals.mysql.db.session import MysqlSession, connect_options
 from bridge.journals.shared.log_silence import LogSilence
@@ -46,7 +45,7 @@ class BinlogStream:
     """Reads forward from a GTID set; used by one thread at a time, except for `interrupt`.
 
     Args:
-        table: database and name, as the server stores them.
+        interpreter: a new one.
         state: the transactions to skip.
         silence: limits the wait for the server.
 
@@ -57,18 +56,18 @@ class BinlogStream:
     def __init__(
         self,
         url: str,
-        table: tuple[str, str],
+        interpreter: Interpreter,
         state: GtidState,
-        decoder: RowDecoder,
         *,
         is_mariadb: bool,
         silence: LogSilence,
     ) -> None:
         self._silence = silence
         self._url = url = current_url(url)
-        self._display_name = ".".join(table)
+        self._display_name = interpreter.display_name
         self._connections: list[Any] = []
-        self._interpreter = Interpreter(table, decoder)
+        self._interpreter = interpreter
+        self._events = BinlogEventReader(partial(_receive, self._connections, silence))
         library = BinLogStreamReader(
             connection_settings=_settings(url, silence.limit_s),
             server_id=_server_id(),
@@ -88,7 +87,6 @@ class BinlogStream:
             raise
         finally:
             vars(library).clear()  # it forms reference cycles with its connections and this stream
-        self._events = BinlogEventReader(partial(_receive, self._connections[0], silence))
 
     def next(self, *, with_rows: bool = True) -> Entry:
         """Wait for the next change; see `Interpreter.entry`."""
@@ -109,6 +107,7 @@ class BinlogStream:
     def close(self) -> None:
         """Close the connections; a second call does nothing."""
         self._silence.give_up()
+        self._events.close()
         for connection in self._connections:
             if connection.open:
                 connection.close()
@@ -153,10 +152,10 @@ class BinlogStream:
         return mysql.connection_error(error, what, reached=True) or outage(what)
 
 
-def _receive(connection: Any, silence: LogSilence, size: int) -> bytes:
+def _receive(connections: list[Any], silence: LogSilence, size: int) -> bytes:
     silence.begin()
     try:
-        received: bytes = connection._read_bytes(size)
+        received: bytes = connections[0]._read_bytes(size)
     except BaseException:
         silence.give_up()
         raise

@@ -22,7 +22,8 @@ from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource
-from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource, identified_event
+from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
+from bridge.journals.shared.aged_rows import aged_event
 from bridge.journals.shared.verify_source import position_and_origin, state_in_backfill
 
 __all__ = ["BinlogSource", "open_binlog_source"]
@@ -118,8 +119,8 @@ class _IdentifiedRows(MysqlSource):
         floor = numbering.floor if numbering else None
         blocks = self._session.blocks(self._statement("identified_rows", None), BLOCK_ROWS)
         for pid, event_id, age, tags, *content in chain.from_iterable(blocks):
-            is_new = floor is None or (age is not None and age > floor)
-            yield identified_event(
+            is_new = floor is None or (age > floor if age else None)
+            yield aged_event(
                 pid,
                 decoded(event_id) or "",
                 self._tags(tags),

@@ -4,12 +4,14 @@ PyMySQL would assemble each event in memory, even a 1 GB row of another table.
 """
 
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from io import SEEK_CUR, BytesIO
-from typing import Protocol
+from typing import BinaryIO, Protocol
 
 from pymysql.err import OperationalError, raise_mysql_exception
+
+from bridge.journals.mysql.binlog.compression import unzstd
 
 __all__ = ["BinlogEvent", "BinlogEventReader", "Body", "packed_integer"]
 
@@ -19,7 +21,10 @@ WHOLE_BYTES = 1_048_576
 _FULL_FRAME = 0xFFFFFF  # another frame of the same packet follows
 _HEADER = struct.Struct("<xIBII4xH")  # with the packet's status byte
 _END, _ERROR = 0xFE, 0xFF
-_FORMAT_DESCRIPTION = 15
+_INNER_HEADER = struct.Struct("<IBII4xH")
+_FORMAT_DESCRIPTION, _COMPRESSED_TRANSACTION = 15, 40
+_ALGORITHM, _FULL_SIZE = 2, 3  # fields of a compressed transaction
+_ZSTD = 0
 _POST_HEADER_LENGTHS = 57  # offset in a format description
 _CHECKSUM_BYTES = 4
 _SERVER_LOST = 2013
@@ -78,9 +83,42 @@ class BinlogEventReader:
         self._large: _LargePacket | None = None
         self._checksum_bytes = 0
         self._post_headers = b""
+        self._unpacked: Generator[BinlogEvent, None, None] | None = None
 
     def next(self) -> BinlogEvent:
-        """Wait for the next event."""
+        """Wait for the next event. A compressed transaction is replaced by its events."""
+        if self._unpacked is not None:
+            if (event := next(self._unpacked, None)) is not None:
+                return event
+            self._unpacked = None
+        event = self._received()
+        if event.kind == _COMPRESSED_TRANSACTION and (events := _decompressed(event)):
+            self._unpacked = self._events_in(events)
+            return self.next()
+        return event
+
+    def close(self) -> None:
+        """Release a decompressed transaction."""
+        if self._unpacked is not None:
+            self._unpacked.close()
+
+    def _events_in(self, file: BinaryIO) -> Generator[BinlogEvent, None, None]:
+        """Yield the events of a decompressed transaction, which have no checksums."""
+        with file:
+            while header := file.read(_INNER_HEADER.size):
+                time_s, kind, server_id, length, flags = _INNER_HEADER.unpack(header)
+                size = length - len(header)
+                after = file.tell() + size
+                body, end = (
+                    (file, after) if size > WHOLE_BYTES else (BytesIO(file.read(size)), size)
+                )
+                yield BinlogEvent(kind, server_id, flags, body, end, self._fixed(kind), time_s)
+                file.seek(after)
+
+    def _fixed(self, kind: int) -> int:
+        return self._post_headers[kind] if kind < len(self._post_headers) else 0
+
+    def _received(self) -> BinlogEvent:
         if self._large is not None:
             self._large.finish()
             self._large = None
@@ -100,10 +138,20 @@ class BinlogEventReader:
             described = body.read(size - _HEADER.size)
             self._post_headers = b"\0" + described[_POST_HEADER_LENGTHS:-5]
             self._checksum_bytes = _CHECKSUM_BYTES if described[-5] == 1 else 0
-        post_header = self._post_headers[kind] if kind < len(self._post_headers) else 0
-        return BinlogEvent(
-            kind, server_id, flags, body, 1 + length - self._checksum_bytes, post_header, time_s
-        )
+        end = 1 + length - self._checksum_bytes
+        return BinlogEvent(kind, server_id, flags, body, end, self._fixed(kind), time_s)
+
+
+def _decompressed(event: BinlogEvent) -> BinaryIO | None:
+    """Return the events of a compressed transaction; None if its format is unknown."""
+    body, fields = event.body, {}
+    while field := packed_integer(body):
+        fields[field] = body.read(packed_integer(body))
+    try:
+        algorithm, size = (packed_integer(BytesIO(fields[key])) for key in (_ALGORITHM, _FULL_SIZE))
+        return unzstd(body.read, event.end - body.tell(), size) if algorithm == _ZSTD else None
+    except (LookupError, ValueError):
+        return None
 
 
 class _LargePacket:

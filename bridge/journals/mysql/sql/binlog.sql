@@ -2,9 +2,8 @@
 
 -- name: settings
 SHOW GLOBAL VARIABLES WHERE variable_name IN (
-  'log_bin', 'binlog_format', 'binlog_row_image', 'binlog_row_metadata', 'log_bin_compress',
-  'sync_binlog', 'innodb_flush_log_at_trx_commit', 'gtid_mode', 'binlog_order_commits',
-  'binlog_transaction_compression')
+  'log_bin', 'binlog_format', 'binlog_row_image', 'binlog_row_metadata', 'sync_binlog',
+  'innodb_flush_log_at_trx_commit', 'gtid_mode', 'binlog_order_commits')
 
 -- name: extent_mariadb
 -- Returns the executed GTIDs, the purged GTIDs, and whether GTIDs are enabled.
@@ -116,3 +115,24 @@ WHERE app = %(app)s AND journal = %(journal)s AND persistence_id IN %(keys)s
 
 -- name: has_before
 SELECT EXISTS (SELECT 1 FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s)
+
+-- name: remove_before_events
+DELETE FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND (persistence_id, sequence_nr) IN %(keys)s
+
+-- name: kept_keys
+SELECT event_key FROM {waiting} AS waiting WHERE event_key IN %(keys)s
+
+-- name: kept_events
+SELECT persistence_id, sequence_nr FROM {journal} AS journal WHERE (raw_id, raw_nr) IN %(keys)s
+
+-- name: grants
+SHOW GRANTS
+
+-- name: is_base_table
+SELECT EXISTS (SELECT 1 FROM information_schema.tables
+               WHERE table_schema = %(database)s AND table_name = %(table)s AND table_type <> 'VIEW')
+
+-- name: trigger_bodies
+SELECT action_statement FROM information_schema.triggers
+WHERE event_object_schema = %(database)s AND event_object_table = %(table)s

@@ -243,13 +243,14 @@ SELECT max({age}) FROM {stored} AS journal
 
 -- name: number_before
 -- For events without sequence numbers: lists each one's key with its number. Without a rising column
--- or a time, transaction and command ids give the order.
+-- or a time, transaction and command ids give the order. A row of unknown age is not taken for old.
 INSERT INTO {before}
 SELECT {app}, {journal}, key, number, number
 FROM (SELECT key, {base} + row_number() OVER (ORDER BY moment, age DESC, command, location) AS number
       FROM (SELECT DISTINCT ON (1) encode(event_key, 'hex') AS key, moment, age(xmin) AS age,
                    cmin::text::bigint AS command, location
-            FROM {stored} AS journal WHERE {floor}::bigint IS NULL OR {age} > {floor}
+            FROM {stored} AS journal
+            WHERE {floor}::bigint IS NULL OR coalesce({age}, 0) = 0 OR {age} > {floor}
             ORDER BY 1, 2) AS distinct_events) AS numbered
 
 -- Samples entities for one whose first events were deleted before the start position.

@@ -24,9 +24,16 @@ from bridge.journals.postgres.setup.placement import placed
 from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.checks import check_publisher, check_server
 from bridge.journals.postgres.wal.member_watch import accept_members
-from bridge.journals.postgres.wal.publication_watch import tables_of
+from bridge.journals.postgres.wal.publication_watch import tables_of, write_state
 from bridge.journals.postgres.wal.rows import LoggedKey
-from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
+from bridge.journals.postgres.wal.slot import (
+    WalNames,
+    damage,
+    read_state,
+    recorded,
+    slot_name,
+    slot_status,
+)
 from bridge.journals.postgres.wal.slot_creation import (
     create_publication,
     create_slot,
@@ -35,6 +42,7 @@ from bridge.journals.postgres.wal.slot_creation import (
     removal_statements,
     slot_statements,
 )
+from bridge.journals.shared.log_gap import LOG_GAP_KEY, warn_of_gap
 from bridge.journals.shared.messages import holds_events
 
 __all__ = ["WalInstaller"]
@@ -69,6 +77,7 @@ class WalInstaller(PostgresInstaller):
             if _is_intact(conn, self._table, names):
                 enable_failover(conn, self._url, names)
             else:
+                _record_gap(conn, names)
                 create_publication(conn, names)
                 create_slot(conn, self._url, names, self._start)
                 conn.execute(names.statement("forget_witnesses").encode())
@@ -113,6 +122,35 @@ class WalInstaller(PostgresInstaller):
                 return sum(map(len, blocks))
             return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
 
+    def skipped_by_new_cursor(self, position: Position | None) -> int:
+        """A new backfill recreates a slot that has advanced, unless the relay numbers events."""
+        with self._with_slot() as (conn, names):
+            slot, now = recorded(conn, names), slot_status(conn, names)
+        if self._table.numbers_events or slot is None or (now.confirmed or 0) <= slot.began:
+            return 0
+        is_ahead = isinstance(position, WalPosition) and position.lsn > now.flushed
+        return 0 if is_ahead else self.only_in_log(position)
+
+    def log_gap(self, position: Position | None) -> str | None:
+        with self._with_slot() as (conn, names):
+            if catalog.relation(conn, self._table.home, STATE_TABLE) is None:
+                return None
+            if (slot := recorded(conn, names)) is None:
+                return None
+            now = slot_status(conn, names)
+            if (why := read_state(conn, names, LOG_GAP_KEY)) or now.is_sealed:
+                return why or None
+            if why := damage(slot, now):
+                return why
+        if isinstance(position, WalPosition) and (now.confirmed or 0) > position.lsn:
+            return "its replication slot was recreated, or advanced by another client"
+        return None
+
+    def accept_log_gap(self) -> None:
+        with self._with_slot() as (conn, names):
+            if read_state(conn, names, LOG_GAP_KEY):
+                write_state(conn, names, LOG_GAP_KEY, "")
+
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""
         if is_pooled(conn):
@@ -128,6 +166,14 @@ class WalInstaller(PostgresInstaller):
         with self._connection() as conn:
             self._table = locate(conn, self._table)
             yield conn, WalNames(self._table, slot_name(conn, self._table))
+
+
+def _record_gap(conn: Connection[TupleRow], names: WalNames) -> None:
+    """Record why the slot is replaced. `WalSeal` knows whether a seal has left a gap."""
+    slot, now = recorded(conn, names), slot_status(conn, names)
+    if slot is not None and not now.is_sealed and (why := damage(slot, now)):
+        warn_of_gap(names.table.display_name, why)
+        write_state(conn, names, LOG_GAP_KEY, why)
 
 
 def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:

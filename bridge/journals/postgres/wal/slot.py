@@ -46,7 +46,7 @@ __all__ = [
 _FILE = "wal"
 _RECREATE = (
     "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
-    "publishes the events written meanwhile"
+    "publishes the events written meanwhile, unless their rows were deleted"
 )
 SEALED_KEY = "sealed"
 SEALED_HINT = (

@@ -151,7 +151,7 @@ def _note_before(
 
 
 def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Numbering:
-    """Number the backfill. With ``start: now``, it is what was written since the first slot."""
+    """Number the backfill. With ``start: now``, it is what may be newer than the first slot."""
     [(base,)] = conn.execute(names.statement("clock_us").encode())
     earlier = numbering_of(conn, names)
     if start == "now" and (earlier is None or earlier.start != start):

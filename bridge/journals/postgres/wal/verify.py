@@ -10,13 +10,20 @@ from psycopg import sql
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.errors import OperatorError
-from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource, identified_event
+from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import row_age, stored_source
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.wal.backlog import pending_rows
-from bridge.journals.postgres.wal.slot import numbering_of, reader_of, require_slot
+from bridge.journals.postgres.wal.slot import (
+    numbering_of,
+    reader_of,
+    require_slot,
+    require_undamaged,
+    slot_status,
+)
+from bridge.journals.shared.aged_rows import aged_event
 from bridge.journals.shared.verify_digests import row_content
 from bridge.journals.shared.verify_source import position_and_origin
 
@@ -37,7 +44,12 @@ class PostgresWalSource(PostgresSource):
         self._url = url
         self._listed_from: WalPosition | None = None
         try:
-            self._list_after(_wal_position(cursor))
+            if cursor is None:  # every row is pending, and the slot may have advanced
+                with self._errors():
+                    names, slot = require_slot(self._conn, self._table)
+                    require_undamaged(table.display_name, slot, slot_status(self._conn, names))
+            else:
+                self._list_after(_wal_position(cursor))
         except BaseException:
             self.close()
             raise
@@ -97,14 +109,14 @@ class _IdentifiedRows(PostgresSource):
             _FILE,
             "identified_rows",
             stored=stored_source(table),
-            age=row_age(table),
+            age=sql.SQL("nullif({}, 0)").format(row_age(table)),
             floor=sql.Literal(numbering.floor if numbering else None),
             compared=self._compared(self._max_payload_bytes),
         )
         for pid, event_id, is_new, tags, tags_fit, digest, kind, time in self._stream(statement):
             content = row_content(table.layout, digest, kind, time)
             known = self._read_tags(tags) if tags_fit else None
-            yield identified_event(pid, event_id, known, content, is_new=is_new)
+            yield aged_event(pid, event_id, known, content, is_new=is_new)
 
 
 def open_wal_source(

@@ -180,11 +180,9 @@ def test_latin1_strings_are_decoded_as_the_server_decodes_them(logged_url: str) 
 
 _SHORT_INSERT = "INSERT INTO events (persistence_id, sequence_nr, timestamp) VALUES ('p', 2, 1)"
 
-_XA_ENDS = ("END", "PREPARE", "ROLLBACK")
 _UNREADABLE = {
     "logged as text": ["SET binlog_format = STATEMENT", "INSERT"],
     "binlog_row_image": ["SET binlog_row_image = MINIMAL", "INSERT"],
-    "XA": ["XA START 'bridge'", "INSERT", *(f"XA {step} 'bridge'" for step in _XA_ENDS)],
     "was renamed": ["RENAME TABLE events TO `other ones`", "RENAME TABLE `other ones` TO events"],
     "was replaced by table next": [
         "CREATE TABLE next AS SELECT * FROM events",
@@ -242,22 +240,6 @@ def test_a_server_that_does_not_log_enough_is_refused(
             journal.installer().install(None)
     finally:
         logging_mysql.run(f"SET GLOBAL {setting} = {right}")
-
-
-def test_compressed_rows_are_refused(journal: MysqlSubject, logging_mysql: MysqlServer) -> None:
-    setting = "log_bin_compress" if logging_mysql.is_mariadb else "binlog_transaction_compression"
-    reading = Reading(journal)
-    reading.poll()
-    logging_mysql.run(f"SET GLOBAL {setting} = ON")
-    try:
-        assert any(setting in one.what for one in journal.installer().inspect().errors)
-        writing = journal.begin()
-        writing.append("p", 1, payload=b'"' + b"x" * 5_000 + b'"')
-        writing.commit()
-    finally:
-        logging_mysql.run(f"SET GLOBAL {setting} = OFF")
-    with pytest.raises(OperatorError, match="compressed"):
-        reading.poll()
 
 
 def test_a_purged_binlog_is_not_skipped(journal: MysqlSubject, logging_mysql: MysqlServer) -> None:

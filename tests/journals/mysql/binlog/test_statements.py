@@ -3,6 +3,9 @@
 import pytest
 
 from bridge.journals.mysql.binlog.statements import (
+    CUT_OFF,
+    plain_target,
+    renamed_columns,
     rollback_target,
     savepoint,
     unlogged_change,
@@ -67,3 +70,40 @@ def test_savepoints_are_identified_by_name() -> None:
 def test_changes_after_which_rows_are_missing_in_the_log(statement: str, why: str | None) -> None:
     found = unlogged_change(statement, "shop", _OURS)
     assert found is None if why is None else why in (found or "")
+
+
+@pytest.mark.parametrize(
+    ("statement", "is_plain"),
+    [
+        ("INSERT INTO t (a, b) VALUES (1, NOW()), (2, 'select f(1)')", True),
+        ("/* app */ REPLACE t SET a = 1 -- f(1)", True),
+        ("UPDATE t AS x SET a = COALESCE(a, 0) WHERE id IN (1, 2)", True),
+        ("INSERT INTO t VALUES (store(1))", False),
+        ("INSERT INTO t VALUES (`now`())", False),
+        ("INSERT INTO t VALUES (shop . now())", False),
+        ("INSERT INTO t VALUES (store /* x */ (1))", False),
+        ("INSERT INTO t VALUES (1 /*!50000 + store(1) */)", False),
+        ("INSERT INTO t VALUES ('\\'', store(1), '')", False),
+        ("""INSERT INTO t VALUES ("'", store(1), "'")""", False),
+        ("INSERT INTO t SELECT * FROM some_view", False),
+        ("UPDATE t, u SET u.a = 1", False),
+        ("UPDATE t JOIN u ON t.a = u.a SET u.a = 1", False),
+        ("INSERT INTO t VALUES (1)" + CUT_OFF, False),
+        ("SELECT store(1)", False),
+    ],
+)
+def test_statements_that_use_only_their_table(statement: str, is_plain: bool) -> None:
+    assert plain_target(statement, "shop") == (("shop", "t") if is_plain else None)
+
+
+@pytest.mark.parametrize(
+    ("statement", "renamed"),
+    [
+        ("ALTER TABLE events RENAME COLUMN A TO `b c`, CHANGE d e INT", {"a": "b c", "d": "e"}),
+        ("alter table shop.events change column `a` `b` text comment 'change x y'", {"a": "b"}),
+        ("ALTER TABLE events DROP COLUMN a, ADD COLUMN b INT", {}),
+        ("ALTER TABLE others RENAME COLUMN a TO b", {}),
+    ],
+)
+def test_renamed_columns(statement: str, renamed: dict[str, str]) -> None:
+    assert renamed_columns(statement, "shop", _OURS) == renamed

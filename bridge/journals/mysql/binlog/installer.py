@@ -1,0 +1,71 @@
+"""The `Installer` for the `binlog` ordering: it also knows which events only the log holds."""
+
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BinlogPosition, Position
+from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.deleted_events import DeletedEvents
+from bridge.journals.mysql.binlog.gaps import SkippedEntries, recorded_gap
+from bridge.journals.mysql.binlog.gtid_range import end_now, oldest_retained
+from bridge.journals.mysql.binlog.reset_detector import require_same_log
+from bridge.journals.mysql.binlog.start import PURGED, is_available, start_position
+from bridge.journals.mysql.db.catalog import engine_of
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import write_state
+from bridge.journals.mysql.db.table import STATE_TABLE
+from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.shared.log_gap import LOG_GAP_KEY
+
+__all__ = ["BinlogInstaller"]
+
+
+class BinlogInstaller(MysqlInstaller):
+    """Installs for the reader that the table names."""
+
+    def only_in_log(self, position: Position | None) -> int:
+        with self._connection() as (session, ddl):
+            if (began := self._began(session)) is None:
+                return 0
+            since = position if isinstance(position, BinlogPosition) else BinlogPosition(began)
+            if not self._continues(session, since.taken):
+                since = BinlogPosition(oldest_retained(session))
+            deleted = DeletedEvents(session, self._url, self._table, ddl.statements)
+            return deleted.count(since, end_now(session))
+
+    def skipped_by_new_cursor(self, position: Position | None) -> int:
+        if self._table.numbers_events or not isinstance(position, BinlogPosition):
+            return 0
+        with self._connection() as (session, ddl):
+            began = self._began(session)
+            if began is None or not self._continues(session, position.taken):
+                return 0
+            deleted = DeletedEvents(session, self._url, self._table, ddl.statements)
+            return deleted.count(position, began, SkippedEntries(began))
+
+    def log_gap(self, position: Position | None) -> str | None:
+        with self._connection() as (session, _):
+            if (began := self._began(session)) is None:
+                return None
+            taken = position.taken if isinstance(position, BinlogPosition) else None
+            gap = recorded_gap(session, self._relay)
+            if gap and (taken is None or gap.until is None or not taken.covers(gap.until)):
+                return gap.why
+            if taken is not None and not end_now(session).covers(taken):
+                return None  # a restored database: the cursor has read all that it has
+            if not self._continues(session, began if taken is None else taken):
+                return PURGED
+            return None
+
+    def accept_log_gap(self) -> None:
+        with self._connection() as (session, _):
+            if recorded_gap(session, self._relay):
+                write_state(session, self._relay, {LOG_GAP_KEY: ""})
+
+    def _began(self, session: MysqlSession) -> GtidState | None:
+        return start_position(session, self._relay) if engine_of(session, STATE_TABLE) else None
+
+    def _continues(self, session: MysqlSession, taken: GtidState) -> bool:
+        try:
+            require_same_log(session, self._relay, self._table.table)
+        except OperatorError:
+            return False
+        return is_available(session, self._url, self._table, taken)

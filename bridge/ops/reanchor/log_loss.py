@@ -1,0 +1,76 @@
+"""Determine which events a re-anchoring gives up because only a transaction log has held them."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.errors import OperatorError
+from bridge.journals.registry import open_installer
+from bridge.ops.reanchor.seal import seal_of
+
+__all__ = ["LogLoss", "find_log_loss"]
+
+
+@dataclass(frozen=True, slots=True)
+class LogLoss:
+    """The events after the cursors that a re-anchoring would not read.
+
+    Attributes:
+        gap: why a part of the log cannot be read, so that its events cannot be counted.
+        deleted: the events in the rest of the log whose rows the application has deleted.
+    """
+
+    gap: str | None = None
+    deleted: int = 0
+
+    def lines(self) -> list[str]:
+        """Describe the loss for an operator."""
+        lines = []
+        if self.deleted:
+            lines.append(f"{self.deleted:>10}  only in the log: to be dropped")
+        if self.gap:
+            lines.append(
+                f"not compared: events in a part of the log that cannot be read, because {self.gap}"
+                "; unless their rows are still in the table, they are lost"
+            )
+        return lines
+
+    def require_none(self, journal: str, *, deletes_rows: bool) -> None:
+        """Raise `OperatorError` if events may be given up.
+
+        Args:
+            deletes_rows: the application may have deleted unpublished rows. Otherwise the table
+                has all events of a gap.
+        """
+        if self.deleted:
+            raise OperatorError(
+                f"journal {journal}: re-anchoring would drop {self.deleted} events that only the "
+                "log holds, and that are not known to be published",
+                "if a relay can run, stop the writers and run `bridge relay --until-caught-up` "
+                "first; or add --drop-events",
+                code="reanchor-refused",
+            )
+        if self.gap and deletes_rows:
+            raise OperatorError(
+                f"journal {journal}: re-anchoring would give up any unpublished event that was "
+                f"only in a part of the log that cannot be read, because {self.gap}",
+                "add --drop-events to go on without such events; those whose rows are still in the "
+                "table are published. If the application has deleted no row since the relay "
+                "stopped, none is lost",
+                code="reanchor-refused",
+            )
+
+
+def find_log_loss(config: Config, journal: str, cursors: Sequence[Cursor]) -> LogLoss:
+    """Return the loss, given the cursors of all shards."""
+    if (seal := seal_of(config, journal)) is not None:
+        try:
+            if cursors and len(seal.new_positions(cursors) or ()) == len(cursors):
+                return LogLoss()
+        except OperatorError as e:
+            return LogLoss(gap=f"its seal was broken ({e.what})")
+    slowest = furthest_behind(cursors)
+    position = slowest.position if slowest else None
+    installer = open_installer(config, journal)
+    return LogLoss(installer.log_gap(position), installer.skipped_by_new_cursor(position))

@@ -1,0 +1,35 @@
+"""Find the rows that may or may not predate `start: now`, because they have no id or time."""
+
+from contextlib import ExitStack, closing
+
+from bridge.config import Config
+from bridge.envelope.cut_over import event_id_digest
+from bridge.journals.ports.heads import NoHeads
+from bridge.journals.ports.verify import RowState
+from bridge.journals.registry import open_verify_source
+from bridge.ops.audit.event_numbers import EventIdentity
+from bridge.ops.audit.temp_database import TempDatabase
+
+__all__ = ["RowsOfUnknownAge"]
+
+_TABLES = "CREATE TABLE rows (pid BLOB, id INTEGER, PRIMARY KEY (pid, id)) WITHOUT ROWID;"
+
+
+class RowsOfUnknownAge(TempDatabase):
+    """An on-disk set of these rows, for a journal whose relay numbers the events."""
+
+    def __init__(self, config: Config, journal: str) -> None:
+        super().__init__(_TABLES)
+        with ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            with closing(open_verify_source(config, journal, None, NoHeads)) as table:
+                rows = (
+                    (row.persistence_id, event_id_digest((row.event_id or "").encode()))
+                    for row in table.rows()
+                    if row.state == RowState.UNIDENTIFIED
+                )
+                self._insert("INSERT OR IGNORE INTO rows VALUES (?, ?)", rows)
+            on_failure.pop_all()
+
+    def __contains__(self, event: EventIdentity) -> bool:
+        return bool(self._rows("SELECT 1 FROM rows WHERE pid = ? AND id = ?", event[:2]))

@@ -1,0 +1,180 @@
+"""`reanchor` and `uninstall` give up no event that only a log has held, unless a flag says so."""
+
+import uuid
+
+import pytest
+
+from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from tests.integration.outbox_stage import OutboxStage
+from tests.services.mysql import READABLE_LOG
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+_REANCHOR = ("cursors", "reanchor", "--yes")
+_EVENTS = (
+    "CREATE TABLE events (persistence_id varchar(255), sequence_nr bigint, payload text,"
+    " tags text, timestamp bigint, PRIMARY KEY (persistence_id, sequence_nr))"
+)
+
+
+@pytest.fixture(params=["wal", "mariadb"])
+def outbox(request, tmp_path, kafka, app):
+    server = None
+    if request.param == "wal":
+        url = request.getfixturevalue("database_url")
+    else:
+        server = request.getfixturevalue("shared_mysql")(request.param, **READABLE_LOG)
+        url = request.getfixturevalue("mysql_database")(request.param, **READABLE_LOG)
+    stage = OutboxStage(tmp_path, url, kafka.bootstrap_servers, app)
+    stage.mysql = server
+    stage.create_outbox()
+    return stage
+
+
+_ON_BINLOG = pytest.mark.parametrize("outbox", ["mariadb"], indirect=True)
+_SLOW_ON_BINLOG = pytest.mark.parametrize(
+    "outbox", ["wal", pytest.param("mariadb", marks=pytest.mark.slow)], indirect=True
+)
+
+
+def _lose_the_log(outbox):
+    if outbox.mysql:
+        outbox.mysql.purge_log()
+        return
+    outbox.sql(
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
+        " WHERE database = current_database() AND NOT temporary"
+    )
+
+
+def _keeps_one_file(server):
+    server.run("PURGE BINARY LOGS TO %s", server.run("SHOW BINARY LOGS")[-1][0])
+    return len(server.run("SHOW BINARY LOGS")) == 1
+
+
+def _refused(outbox, *command):
+    ended = outbox.bridge.end_of_call(*command)
+    assert (ended.code != 0, "agree" in ended.out) == (True, False), ended
+    return ended.err
+
+
+def _stops(outbox):
+    assert outbox.bridge.end_of_run("relay", "--until-caught-up").code == 6
+
+
+def _event_store(outbox):
+    outbox.sql(_EVENTS)
+    outbox.configure(layout="actor-ts", install="none")
+    outbox.bridge.call("init")
+
+
+def _append(outbox, *numbers):
+    values = (f"""('a', {n}, '{{"n": {n}}}', 'order', 1800000000000)""" for n in numbers)
+    outbox.sql(f"INSERT INTO events VALUES {', '.join(values)}")
+
+
+@_SLOW_ON_BINLOG
+def test_rows_of_unknown_age_need_a_decision(outbox):
+    outbox.write("old", 1)
+    outbox.configure(start="now")
+    outbox.bridge.call("init")
+    outbox.write("a", 1)
+    outbox.drain()
+    outbox.write("a", 2)
+    _lose_the_log(outbox)
+    if outbox.mysql:  # so that it asks for a new start
+        _stops(outbox)
+    assert "are lost, unless" in outbox.bridge.end_of_run("init").err
+    outbox.write("a", 3)
+    assert "--drop-events" in _refused(outbox, *_REANCHOR)
+    assert "2 rows have no record" in _refused(outbox, *_REANCHOR, "--drop-events")
+    outbox.sql("DELETE FROM outbox WHERE aggregateid = 'old'")
+    outbox.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "publish")
+    assert outbox.values() == {"a": [1, 2, 3]}
+    assert "unpublished" not in outbox.bridge.call("uninstall")
+
+
+@_SLOW_ON_BINLOG
+def test_a_gap_is_refused_only_if_an_event_store_deletes_rows(outbox):
+    _event_store(outbox)
+    _append(outbox, 1, 2)
+    outbox.drain()
+    _append(outbox, 3)
+    _lose_the_log(outbox)
+    outbox.bridge.call("init")
+    shown = outbox.bridge.call(*_REANCHOR)
+    assert ("not compared" in shown, "agree" in shown) == (True, False)
+    _append(outbox, 4)
+    outbox.sql("DELETE FROM events WHERE sequence_nr IN (1, 4)")
+    _lose_the_log(outbox)
+    outbox.bridge.call("init")
+    assert "--drop-events" in _refused(outbox, *_REANCHOR)
+    assert "events may be unpublished" in outbox.bridge.call("uninstall")
+
+
+def test_a_new_backfill_drops_no_deleted_event_that_the_log_still_has(outbox):
+    _event_store(outbox)
+    _append(outbox, 1)
+    if outbox.mysql:
+        outbox.drain()
+        outbox.mysql.run("FLUSH BINARY LOGS")
+        _append(outbox, 2)
+        outbox.drain()
+        wait_until(lambda: _keeps_one_file(outbox.mysql), 60, "the older files are purged")
+    else:  # so that the slot advances
+        outbox.sql(f"SELECT pg_logical_emit_message(true, 'x', repeat('x', {2 * KEPT_BYTES}))")
+        _append(outbox, 2)
+        outbox.drain()
+    _append(outbox, 3, 4)
+    outbox.sql("DELETE FROM events WHERE sequence_nr = 3")
+    outbox.bridge.call("init")
+    assert "would drop 1 events" in _refused(outbox, *_REANCHOR)
+    outbox.drain()
+    assert outbox.values() == {"a": [1, 2, 3, 4]}
+
+
+@_ON_BINLOG
+def test_an_unreadable_entry_costs_no_later_event(outbox):
+    outbox.configure()
+    outbox.bridge.call("init")
+    outbox.write("a", 1, delete=True)
+    insert = """INSERT INTO outbox VALUES ('e2', 'order', 'a', 'Changed', '{"n": 2}')"""
+    outbox.sql("SET binlog_format = STATEMENT", insert)
+    outbox.write("a", 3, delete=True)
+    outbox.write("a", 4)
+    _stops(outbox)
+    assert "cannot be counted" in _refused(outbox, "uninstall")
+    outbox.bridge.call("init")
+    assert "logged as text" in _refused(outbox, *_REANCHOR)
+    outbox.bridge.call(*_REANCHOR, "--drop-events")
+    assert outbox.values() == {"a": [1, 2, 3, 4]}
+    assert outbox.verified() == {"compacted": 2, "compared": 2}
+
+
+@_ON_BINLOG
+def test_uninstall_waits_for_the_events_that_only_the_binary_log_has(outbox):
+    outbox.configure()
+    outbox.bridge.call("init")
+    outbox.write("a", 1, 2, delete=True)
+    outbox.write("a", 3)
+    assert "the only copy of 2 events" in _refused(outbox, "uninstall")
+    outbox.drain()
+    outbox.write("a", 4)
+    assert "unpublished" not in outbox.bridge.call("uninstall")
+
+
+def test_a_row_with_an_id_from_before_the_start_is_old(outbox):
+    outbox.sql(f"ALTER TABLE outbox ADD COLUMN n {'bigserial' if outbox.is_postgres else 'serial'}")
+    insert = """INSERT INTO outbox (id, aggregatetype, aggregateid, type, payload)
+        VALUES (:id, 'order', 'a', 'Changed', :payload)"""
+    outbox.sql(insert, id=str(uuid.uuid4()), payload='{"n": 1}')
+    outbox.configure(start="now", columns={"id": "n"})
+    outbox.bridge.call("init")
+    outbox.sql(insert, id=str(uuid.uuid4()), payload='{"n": 2}')
+    _lose_the_log(outbox)
+    outbox.bridge.end_of_call(*_REANCHOR)  # under `binlog`, it asks for a new start
+    outbox.bridge.call("init")
+    outbox.bridge.call(*_REANCHOR, "--drop-events")
+    assert outbox.values() == {"a": [2]}
+    assert outbox.verified() == {"before_start": 1, "compared": 1}
