@@ -46,10 +46,10 @@ def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bo
             "No id or time orders the present rows, so they may be published out of order. "
             "Set `columns.id` or `timestamp`, or let the present relay finish them first."
         )
-    if (name := layout.event_type) and _lacks_type(table, layout):
+    if outside := _outside_payload(table, layout):
         found.append(
-            f"The value is {layout.payload} alone, and {name} is the header ce_type. Consumers "
-            "that expect an envelope around it, or another header, must change."
+            f"The value is {layout.payload} alone, without {' and '.join(outside)}. Consumers that "
+            "expect an envelope around it, or the type in another header than ce_type, must change."
         )
     return [*found, *_unread_columns(table, layout)]
 
@@ -90,12 +90,19 @@ def _holds_id(row: SampledRow, payload: str, id_column: str) -> bool:
     return False
 
 
-def _lacks_type(table: TableFacts, layout: Layout) -> bool:
-    """Return whether consumers cannot have got the type from the payload."""
-    types = ((value_at(row, layout.event_type), row) for row in table.rows)
-    return not table.rows or any(
-        found and str(found) not in str(value_at(row, layout.payload)) for found, row in types
-    )
+def _outside_payload(table: TableFacts, layout: Layout) -> list[str]:
+    """Return the type and the entity's id, unless consumers can have got them from the payload."""
+    ids = [name for name in layout.persistence_id[-1:] if name != layout.identity]
+    names = [layout.event_type, *(name for name in ids if not plain_name(name).endswith("key"))]
+
+    def is_inside(name: str, row: SampledRow) -> bool:
+        return str(value_at(row, name) or "") in str(value_at(row, layout.payload))
+
+    return [
+        name
+        for name in filter(None, names)
+        if not (table.rows and all(is_inside(name, row) for row in table.rows))
+    ]
 
 
 def _unread_columns(table: TableFacts, layout: Layout) -> Iterator[str]:

@@ -176,6 +176,7 @@ def test_a_named_layout_is_ordered_by_the_tables_own_id_or_time(columns, added):
         (table("outbox", f"{KAFKA}?"), "later UPDATE"),
         (with_default(table("outbox", KAFKA), "payload"), "later UPDATE"),
         (polled("event_type", ["Placed"]), "envelope"),
+        (table("outbox", "id:serial aggregate_id payload:json", ("1", "o-1", "[]")), "envelope"),
         (polled("partition:integer?"), "partition is ignored"),
         (polled("headers:bytes"), "No headers come from headers"),
     ],
