@@ -51,8 +51,6 @@ BINLOG_SETTINGS: Final = {
     "binlog_format": "ROW",
     "binlog_row_image": "FULL",
     "binlog_row_metadata": "FULL",
-    "log_bin_compress": "OFF",
-    "binlog_transaction_compression": "OFF",
     "gtid_mode": "ON",
     "binlog_order_commits": "ON",
     "sync_binlog": "1",
