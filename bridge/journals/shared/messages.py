@@ -16,6 +16,7 @@ __all__ = [
     "SAMPLED_ENTITIES",
     "compacted",
     "holds_events",
+    "missed_rows",
     "refuse_role",
     "require_default_name",
     "wrong_ordering",
@@ -48,6 +49,15 @@ def wrong_ordering(display_name: str, position: Position) -> OperatorError:
         f"the cursor of journal {display_name} was written with ordering `{ordering}`",
         "the journal's url or ordering was changed; change it back",
         code="ordering-changed",
+    )
+
+
+def missed_rows(display_name: str, hint: str) -> Finding:
+    """Return the warning of an `init` that repairs a trigger which may not have fired."""
+    return warning(
+        f"rows may have been written to {display_name} that no relay has seen; any that were "
+        "deleted meanwhile are lost",
+        hint,
     )
 
 

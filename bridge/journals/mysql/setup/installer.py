@@ -28,7 +28,7 @@ from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, r
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
-from bridge.journals.shared.messages import holds_events
+from bridge.journals.shared.messages import holds_events, missed_rows
 from bridge.journals.shared.witness import new_token
 from bridge.logs import get_logger
 
@@ -125,6 +125,9 @@ class MysqlInstaller(Installer):
     def _change(self, session: MysqlSession, ddl: Ddl, relay_role: str | None) -> None:
         change = TriggerChange(session, self._table, ddl)
         steps = change.steps(self._start)  # raises for unfixable problems before any change
+        if change.cause is not None:
+            risk = missed_rows(self._table.table, "run `bridge cursors reanchor` if a relay asks")
+            _log.warning("install_warning", what=risk.what, hint=risk.hint)
         self._execute(session, [*change.preparation(), *ddl.tables()])
         change.require_capable_user()
         grant(session, ddl, relay_role)  # first, so that a refusal leaves no trigger behind

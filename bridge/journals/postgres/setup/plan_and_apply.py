@@ -36,7 +36,7 @@ from bridge.journals.postgres.setup.trials import check_trigger_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import holds_events
+from bridge.journals.shared.messages import holds_events, missed_rows
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
 
@@ -236,9 +236,7 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
         hint = "those that the table still holds are copied now"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
-    yield warning(
-        f"rows may have been written to {table.display_name} that no relay has seen", hint
-    )
+    yield missed_rows(table.display_name, hint)
 
 
 def _without_parsing(table: JournalTable) -> JournalTable:
