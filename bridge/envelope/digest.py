@@ -16,6 +16,7 @@ from bridge.envelope.headers import (
     HeaderFactory,
     ReservedHeaderError,
 )
+from bridge.envelope.user_headers import with_user_headers
 
 __all__ = ["RowDigests", "content_digest", "digest_header", "stored_digests"]
 
@@ -60,7 +61,7 @@ class RowDigests:
     def of(self, row: JournalRow) -> int | None:
         """Return the digest, or None if the row cannot be published."""
         try:
-            _, _, headers, _ = self._headers.envelope(row)
+            _, _, headers, _ = self._headers.envelope(with_user_headers(row))
         except (UnicodeEncodeError, ReservedHeaderError):
             return None
         event_type = crc32(_value_at(headers, TYPE_INDEX))

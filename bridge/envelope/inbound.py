@@ -11,14 +11,13 @@ from typing import Any, NamedTuple, cast
 
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.headers import FORMAT_HEADER, LATE_HEADER
+from bridge.envelope.headers import FORMAT_HEADER, LATE_HEADER, is_own_header
 from bridge.envelope.placed_headers import own_headers
 
 __all__ = ["Event", "InboundRecord", "MalformedRecordError", "decode"]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
-_OWN_PREFIXES = ("ce_", "bridge_")
 _REQUIRED = ("ce_source", "ce_type", "ce_tags", "ce_sequence")
 _required = itemgetter(*_REQUIRED)
 _parse_json = json.JSONDecoder().raw_decode
@@ -204,6 +203,6 @@ def _metadata(headers: _Headers) -> Mapping[str, str]:
     unreserved = {
         name: _text(value)
         for name, value in headers.items()
-        if name != "content-type" and not name.startswith(_OWN_PREFIXES)
+        if name != "content-type" and not is_own_header(name)
     }
     return MappingProxyType(unreserved)

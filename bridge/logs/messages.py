@@ -65,6 +65,12 @@ MESSAGES: Final[Mapping[str, str]] = {
     "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",
     "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
     "backfill_order_unknown": "Nothing shows the order of an entity's rows from before `init`.",
+    "backfill_rows_missing": (
+        "Rows were deleted or changed before the backfill read them; they are not published."
+    ),
+    "keys_repeated": (
+        "Rows with the key of an earlier event were dropped; any with another payload is lost."
+    ),
     "older_rows_left_out": "A new cursor starts after the first rows; they are not published.",
     "table_joined_late": "A table was renamed into the journal; its older rows are not published.",
     "message_not_transactional": "A non-transactional logical decoding message is not published.",

@@ -269,6 +269,7 @@ class KafkaShardFactory:
             stored_in=_stored_in(config.journals[journal]),
             event_times=config.records_of(journal).timestamp == "event",
             formatter=formatter_of(config, journal, source, schema_ids),
+            needs_topic=_is_outbox_table(config.journals[journal]),
         )
         heads = None if self._heads is None else self._heads.identity
         takes_over = config.journals[journal].replaces_poller and self._step is None
@@ -404,6 +405,11 @@ def _batch_limits(config: Config) -> BatchLimits:
 def _has_aggregate_types(journal: Journal) -> bool:
     """Return whether rows with the same id and different tags belong to different aggregates."""
     return journal.layout == "debezium-outbox" and journal.effective_layout.sequence_nr is None
+
+
+def _is_outbox_table(journal: Journal) -> bool:
+    """Return whether each row is meant to be sent; an event store also has untagged events."""
+    return journal.layout == "debezium-outbox" or journal.effective_layout.sequence_nr is None
 
 
 def _stored_in(journal: Journal) -> str | None:

@@ -8,6 +8,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.envelope.digest import stored_digests
 from bridge.envelope.parked_codec import persistence_id_bytes
+from bridge.envelope.user_headers import header_name, with_user_headers
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cut_over_of, read_parked, topic_names
@@ -57,11 +58,14 @@ class EventNumbers(TempDatabase):
         self._config = config
         self._journal = journal
         self._names = topic_names(config, journal)
-        self._header = reference(config.journals[journal].effective_layout.identity or "").header
+        identity = config.journals[journal].effective_layout.identity
+        self._header = header_name(reference(identity or "").header)
 
     def identity_of(self, row: JournalRow) -> EventIdentity:
         """Return the identity of an event that a reader has returned."""
-        event_id = dict(row.metadata).get(self._header, "").encode(errors="replace")
+        event_id = (
+            dict(with_user_headers(row).metadata).get(self._header, "").encode(errors="replace")
+        )
         payload, _ = stored_digests(row.payload, {})
         pid = persistence_id_bytes(row.persistence_id)
         return EventIdentity(pid, event_id_digest(event_id), payload)

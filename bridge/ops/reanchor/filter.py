@@ -101,7 +101,8 @@ class MissingRecordFilter:
     def _filtered(self, row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord] | None:
         if row.source is None:
             raise ValueError("a row of the journal has a source")
-        if isinstance(row.source, UnreadableRow) and not row.source.tags_known:
+        lacks_topic = row.problem is not None and not self._names.routes(row.source.tags)
+        if lacks_topic or (isinstance(row.source, UnreadableRow) and not row.source.tags_known):
             is_known = self._was_discarded(row.source) or self._has_other_number(row.source, None)
             return None if is_known else row  # any topic may lack it
         missing = self.missing(row.source)

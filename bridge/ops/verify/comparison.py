@@ -169,12 +169,16 @@ class Comparison:
             elif pid.startswith(_STAND_IN):
                 if self._captured.withheld_as(pid, seq) is None:  # `stand_ins` has the others
                     yield ExpectedRecord(ANY_TOPIC, pid, seq, state, gone, rows=0)
-            elif not routed:
+            elif not routed or (not names.routes(tags) and self._is_withheld(row)):
                 yield ExpectedRecord(ANY_TOPIC, pid, seq, state, gone, rows=not gone)
             else:
                 rest = (pid, seq, state, gone, *(row.content or _NO_CONTENT), not gone)
                 for name in names.of_tags(tags):
                     yield ExpectedRecord._make((number_of(name), *rest))
+
+    def _is_withheld(self, row: SourceEvent) -> bool:
+        """Return whether a row without tags is parked or discarded, as an outbox row is."""
+        return not row.tags and self._captured.withheld_as(row[0], row[1]) is not None
 
     def stand_ins(self) -> Iterator[VerifyFinding]:
         """Return the events parked or discarded under a stand-in id, which their rows may lack."""

@@ -115,3 +115,12 @@ def test_listed_rows_are_not_skipped_under_other_columns(outbox):
     outbox.table = listed
     outbox.installer().install(None)
     assert _values(Reading(outbox).poll()) == [1, 2, 3, 4, 5]
+
+
+@pytest.mark.extended
+def test_listed_rows_that_are_deleted_before_the_backfill_are_counted(outbox):
+    outbox.installer().install(None)
+    outbox.run("DELETE FROM outbox WHERE n IN (1, 5)")
+    reading = Reading(outbox)
+    page = reading.journal.read(reading.cursor.position, settle=False)
+    assert (_values(page.rows), page.missing) == ([2, 3, 4], 2)

@@ -7,7 +7,8 @@ After that the position is a GTID set in the cursor; the server does not track i
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.gtids import GtidState
@@ -24,6 +25,7 @@ from bridge.journals.mysql.binlog.numbered_start import (
     request_start,
     require_numbering,
 )
+from bridge.journals.mysql.binlog.originals import BinlogOriginals, logged_originals
 from bridge.journals.mysql.binlog.reader import LogReader, open_log
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
 from bridge.journals.mysql.binlog.rows import UnreadableError
@@ -87,6 +89,7 @@ class BinlogJournal:
         self._witness = Witness(self._state, shard=self._shard)
         self._silence = silence_of(target.relay, options)
         self._query_silence = silence_of(target.relay, options, "responses")
+        self._originals = BinlogOriginals(target.url, table, options.limits)
         self._open: _Open | None = None
         self._follows_log = False
         self._next_check_s = 0.0
@@ -116,7 +119,7 @@ class BinlogJournal:
         position = self._first_position(live) if cursor is None else cursor.position
         if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
             require_listed_columns(self._table.table, live.numbering.listed_by, self._table.layout)
-        return Attached(identity, position, self._begin(live, position))
+        return Attached(identity, position, self._begin(live, position), self._originals.remap)
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
         """`settle` needs no work: the server sends only durable transactions."""
@@ -264,7 +267,9 @@ class BinlogJournal:
             self._query_silence.caught_up()
         self._watch_settings(live.session)
         page = Page(rows, position, end, drained=reached, log=str(until if end.rows else end.taken))
-        return numbered(page) if self._table.numbers_events else page
+        if not self._table.numbers_events:
+            return page
+        return replace(numbered(page), originals=partial(logged_originals, live.log.last_rows))
 
     def _require_same_transaction(self, live: _Open, cursor: Cursor) -> None:
         """Refuse a new primary whose log may continue with another transaction than the old one's.
@@ -299,7 +304,11 @@ class BinlogJournal:
         if rows:
             make_durable(live.session, self._reader)
         end: Position = position.after_row(rows[-1].place) if more else _log_start(live)
-        return Page(rows, position, end, drained=False, log=self._state.log_position(live.session))
+        page = Page(rows, position, end, drained=False, log=self._state.log_position(live.session))
+        if live.numbering is None:
+            return page
+        page = live.backfill.with_missing(page, self._table)
+        return replace(page, originals=self._originals.of_backfill)
 
     def _live(self) -> _Open:
         if self._open is None:

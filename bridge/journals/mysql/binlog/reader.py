@@ -57,6 +57,9 @@ class LogReader:
     Args:
         require_logged: raises `GoneError` unless the log continues after these GTIDs.
         events_of: converts the rows of `transactions`, and leaves out those that are no events.
+
+    Attributes:
+        last_rows: the rows from which `events_of` made the last page.
     """
 
     def __init__(
@@ -66,6 +69,7 @@ class LogReader:
         require_logged: Callable[[GtidState], object],
         events_of: Callable[[list[Any]], list[JournalRow]],
     ) -> None:
+        self.last_rows: list[Any] = []
         self._events_of = events_of
         self._require_logged = require_logged
         self._transactions = transactions
@@ -104,6 +108,7 @@ class LogReader:
         """Return the next page after a position, up to the committed GTID set `until`."""
         steps = self._seek(position) if self._end != position else self._steps
         rows: list[Any] = []
+        self.last_rows = rows
         taken, number = position.taken, position.rows
         covered = taken.covers(until)
         room, deadline = self._limits.max_bytes, time.monotonic() + READ_S

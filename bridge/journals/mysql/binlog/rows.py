@@ -8,7 +8,7 @@ import hashlib
 import zlib
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import closing
-from io import SEEK_CUR
+from io import SEEK_CUR, BytesIO
 from typing import Any, NamedTuple
 from weakref import WeakMethod
 
@@ -27,6 +27,7 @@ __all__ = [
     "SKIP_ENTRY",
     "LoggedRow",
     "RowDecoder",
+    "RowImage",
     "RowValues",
     "UnreadableError",
     "copied_columns",
@@ -55,12 +56,20 @@ BinlogRow = tuple[RawRow, Content | None]
 """A raw row without its sort key, and its content unless all its values are small."""
 
 
+class RowImage(NamedTuple):
+    """A whole row as it is logged, for the copy of a parked event."""
+
+    columns: Sequence[LoggedColumn]
+    data: bytes
+
+
 class RowValues(NamedTuple):
     """The values of a row's `columns`, which are those that the layout reads, and their bytes."""
 
     values: Sequence[Value]
     columns: Sequence[LoggedColumn]
     size: int
+    image: RowImage | None = None
 
 
 LoggedRow = BinlogRow | RowValues
@@ -103,6 +112,8 @@ class RowDecoder:
         self._names = list(dict.fromkeys(name.lower() for name in copied or layout.names))
         self._unread = _UNREAD if copied else len(self._names)
         self._columns: Sequence[LoggedColumn] = ()
+        self._all_columns: Sequence[LoggedColumn] = ()
+        self._kept_bytes = 0 if layout.sequence_nr else limits.payload_bytes + limits.metadata_bytes
         self._display_name = display_name
         self._limits = limits
         self._small = min(limits.payload_bytes, limits.metadata_bytes)
@@ -134,12 +145,7 @@ class RowDecoder:
                 body = inflated = InflatedBody(body.read, end - body.tell())
                 end = inflated.end
             if not self._is_copied:
-                return [
-                    RowValues(
-                        values, self._columns, sum(len(v) for v in values if type(v) is bytes)
-                    )
-                    for values in self._values(body, end)
-                ]
+                return list(self._row_values(body, end))
             if self._fields is None or end > self._plain_bytes:
                 return [self._row(values) for values in self._values(body, end)]
             found = plain_values(body.read(end - body.tell()), self._fields, _UNREAD + 1)
@@ -170,6 +176,7 @@ class RowDecoder:
             if self._is_copied:
                 self._fields = plain_fields(logged, slots, integers=_NUMBERS, unread=_UNREAD)
             else:
+                self._all_columns = logged
                 self._columns = [logged[slots.index(at)] for at in range(self._unread)]
             self._described = (description, present)
 
@@ -201,6 +208,20 @@ class RowDecoder:
             if not before < body.tell() <= end:
                 raise ValueError("its length does not match the types of its columns")
             yield values
+
+    def _row_values(self, body: Body, end: int) -> Iterator[RowValues]:
+        """Keep each row's image too, unless the rows together are larger than an event may be."""
+        data, start = b"", 0
+        if end - body.tell() <= self._kept_bytes:
+            data = body.read(end - body.tell())
+            body, end = BytesIO(data), len(data)
+        for values in self._values(body, end):
+            size = sum(len(value) for value in values if type(value) is bytes)
+            image = RowImage(self._all_columns, data[start : body.tell()]) if data else None
+            start = body.tell()
+            yield RowValues(
+                values, self._columns, max(size, len(image.data)) if image else size, image
+            )
 
     def _logged(self, columns: Sequence[LoggedColumn], present: int) -> list[LoggedColumn]:
         logged = [column for index, column in enumerate(columns) if present >> index & 1]

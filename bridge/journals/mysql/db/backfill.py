@@ -1,11 +1,13 @@
 """Read the rows from before the installation, page by page."""
 
 from bridge.core.model.positions import BackfillPosition
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, Page
 from bridge.journals.mysql.db.row_fetcher import RowFetcher
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import MysqlStatements
+from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.missing_rows import with_missing
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
 
 __all__ = ["MysqlBackfill"]
@@ -48,6 +50,16 @@ class MysqlBackfill:
         if rows:
             self._at, self._number = position.after_row(rows[-1].place), number
         return rows, more
+
+    def with_missing(self, page: Page, table: MysqlTable, highest: int = 2**63 - 1) -> Page:
+        """Count the rows of a page that `bridge init` listed, with numbers up to `highest`."""
+        name = "count_listed" if table.reader else "count_keys"
+        statement = self._statements.get("backfill", name)
+
+        def count(after: int, last: int) -> int:
+            return int(self._session.value(statement, {"after": after, "last": last}))
+
+        return with_missing(page, count, highest)
 
     def _sort(self, position: BackfillPosition) -> None:
         order = _ORDERS[position.by_entity]

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.positions import BackfillPosition
-from bridge.core.model.rows import JournalRow, RowKey
+from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError
 from bridge.journals.mysql.db.backfill import MysqlBackfill
@@ -18,13 +18,13 @@ from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState, require_primary
+from bridge.journals.mysql.db.state import MysqlState, read_state, require_primary
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
 from bridge.journals.mysql.polling.outbox import MysqlPurgedEvents
 from bridge.journals.mysql.setup.inspect import require_fit
-from bridge.journals.mysql.setup.older_rows import require_same_columns
+from bridge.journals.mysql.setup.older_rows import require_same_columns, reserved
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
@@ -105,6 +105,12 @@ class MysqlDatabase:
         page = live.backfill.read(position, limits)
         self._watch(has_rows=True)
         return page
+
+    def with_missing(self, page: Page) -> Page:
+        """Count the rows of a backfill page that `bridge init` listed without a copy."""
+        live = self._live()
+        highest = reserved(read_state(live.session, "", self._table.table))
+        return live.backfill.with_missing(page, self._table, highest) if highest else page
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         live = self._live()

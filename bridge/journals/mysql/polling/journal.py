@@ -39,9 +39,8 @@ class _OutboxJournal(GapsJournal):
     def read(self, position: Position, *, settle: bool) -> Page:
         if not isinstance(position, BackfillPosition):
             page = super().read(position, settle=settle)
-            rows = self._duplicates.without(page.rows) if self._duplicates else page.rows
-            return replace(page, rows=rows)
+            return self._duplicates.filtered(page) if self._duplicates else page
         rows, more = self._database.read_backfill(position, self._limits)
         log = self._database.make_durable() if rows else None
         end: Position = position.after_row(rows[-1].place) if more else GapsPosition(0)
-        return Page(rows, position, end, drained=False, log=log)
+        return self._database.with_missing(Page(rows, position, end, drained=False, log=log))

@@ -26,6 +26,13 @@ STRAIGHT_JOIN bridge_keys AS known ON known.event_key = {key}
 STRAIGHT_JOIN bridge_before AS known
 ON known.app = '{app}' AND known.journal = '{reader}' AND known.persistence_id = {key}
 
+-- name: count_keys
+SELECT COUNT(event_key) FROM bridge_keys WHERE number > %(after)s AND number <= %(last)s
+
+-- name: count_listed
+SELECT COUNT(*) FROM bridge_before
+WHERE app = '{app}' AND journal = '{reader}' AND sequence_nr > %(after)s AND sequence_nr <= %(last)s
+
 -- name: was_purged
 EXISTS (SELECT 1 FROM bridge_purged AS noted
         WHERE noted.persistence_id = {exact_id}

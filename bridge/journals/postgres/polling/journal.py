@@ -165,8 +165,8 @@ class PostgresJournal(PollingReader):
         log = barrier.log(self._window_end)
         end = WindowPosition(window.new or window.old) if last is None else window.after_row(last)
         own = self._own_window is not None and self._own_window.new == window.new
-        found = self._duplicates.without(rows) if self._duplicates else rows
-        return Page(found, window, end, drained=own and last is None, skipped=skipped, log=log)
+        page = Page(rows, window, end, drained=own and last is None, skipped=skipped, log=log)
+        return self._duplicates.filtered(page) if self._duplicates else page
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition

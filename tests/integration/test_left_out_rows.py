@@ -1,0 +1,93 @@
+"""A row of an outbox table that the relay does not publish is parked or reported."""
+
+import json
+
+import pytest
+
+from tests.integration.outbox_stage import OutboxStage
+from tests.services.mysql import READABLE_LOG
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture(params=["postgres", "mariadb"])
+def stage(request, tmp_path, kafka, app):
+    if request.param == "postgres":
+        url = request.getfixturevalue("database_url")
+    else:
+        url = request.getfixturevalue("mysql_database")(request.param, **READABLE_LOG)
+    return OutboxStage(tmp_path, url, kafka.bootstrap_servers, app)
+
+
+def _logged(stage, event):
+    """Run a relay until it has caught up, and return its log lines of one kind."""
+    end = stage.bridge.end_of_run("relay", "--until-caught-up")
+    assert end.code == 0, end.err
+    return [json.loads(line) for line in end.err.splitlines() if f'"{event}"' in line]
+
+
+def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
+    stage.sql(
+        "CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype varchar(9),"
+        " aggregateid varchar(9), type varchar(9), payload text)"
+    )
+    topics = {4: "NULL", 5: "''", 6: "'audit'"}
+    for n in range(1, 10):
+        topic = topics.get(n, "'order'")
+        stage.sql(f"INSERT INTO outbox VALUES ({n}, {topic}, 'o{n}', 'T', :p)", p=f'{{"n": {n}}}')
+    stage.configure(columns={"id": "id"}, topics={"exclude": ["audit"]})
+    stage.bridge.call("init")
+    stage.sql("DELETE FROM outbox WHERE id IN (1, 7, 9)")
+    assert sum(line["rows"] for line in _logged(stage, "backfill_rows_missing")) == 3
+    assert stage.values() == {"o2": [2], "o3": [3], "o8": [8]}
+    parked = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
+    assert {one["persistence_id"] for one in parked if "no topic" in one["reason"]} == {"o4", "o5"}
+    assert stage.verified() == {"parked": len(parked), "compared": 3}
+
+
+def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
+    stage.sql(
+        "CREATE TABLE events (entity varchar(9), nr bigint, body text, at timestamp(3) NULL,"
+        " PRIMARY KEY (entity, nr))"
+    )
+    columns = {"persistence_id": "entity", "sequence_nr": "nr", "payload": "body", "tags": ["t"]}
+    columns["timestamp"] = "at"
+    ordering = "snapshot" if stage.is_postgres else "gaps"
+    stage.configure(
+        layout="custom", table="events", ordering=ordering, install="outbox", columns=columns
+    )
+    stage.bridge.call("init")
+    stage.sql("INSERT INTO events VALUES ('a', 1, :p, now())", p='{"n": 1}')
+    assert _logged(stage, "keys_repeated") == []
+    stage.sql("DELETE FROM events", "INSERT INTO events VALUES ('a', 1, :p, now())", p='{"n": 2}')
+    [line] = _logged(stage, "keys_repeated")
+    assert (line["rows"], line["first"]) == (1, ["a/1"])
+    assert stage.values() == {"a": [1]}
+
+
+@pytest.mark.parametrize("stage", ["mariadb"], indirect=True)
+def test_a_replay_maps_deleted_rows_of_a_binary_log_by_the_corrected_columns(stage):
+    stage.sql(
+        "CREATE TABLE outbox (id binary(16) PRIMARY KEY, aggregatetype varchar(9),"
+        " aggregateid varchar(9), type varchar(9), payload text, unread float DEFAULT 1,"
+        " body text CHARACTER SET latin1, tries int DEFAULT 7, at datetime(3) DEFAULT '2020-01-02')"
+    )
+    insert = """INSERT INTO outbox (id, aggregatetype, aggregateid, body)
+        VALUES (UNHEX(MD5(:n)), 'order', 'a', CONCAT('{"n": "ä', :n, '"}'))"""
+    stage.sql(insert, n=1)
+    stage.configure()
+    stage.bridge.call("init")
+    stage.sql(insert, n=2)
+    stage.drain()
+    assert stage.values() == {}
+    stage.sql("DELETE FROM outbox")
+    corrected = {"payload": "body", "event_id": "id", "headers": ["tries"], "timestamp": "at"}
+    stage.configure(columns=corrected)
+    stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")
+    stage.drain()
+    assert stage.values() == {"a": ["ä1", "ä2"]}
+    found = [dict(one.headers) for one in stage.records()]
+    assert {(one["tries"], one["ce_time"]) for one in found} == {
+        (b"7", b"2020-01-02T00:00:00.000Z")
+    }
+    assert [one["id"][:9] for one in found] == [b"c4ca4238-", b"c81e728d-"]
