@@ -99,7 +99,8 @@ def _digest(alias: str, model: Any, max_rows: int | None) -> int | None:
     """
     fields = model._meta.local_concrete_fields
     names = [field.attname for field in fields if not (field.primary_key or field.is_relation)]
-    rows, total = QuerySet(model).using(alias).order_by(), 0
+    rows: QuerySet[Any] = QuerySet(model).using(alias).order_by()
+    total = 0
     with suppress(DatabaseError), savepoint(connections[alias]):
         if max_rows is not None and rows[max_rows:].exists():
             return None

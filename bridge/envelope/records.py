@@ -7,7 +7,7 @@ from math import lcm
 from operator import attrgetter, mul
 
 from bridge.core.model.limits import EventLimits
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, RowKey, UnreadableRow
 from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, Targets
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.formatter import BlockError, Formatter
@@ -153,6 +153,7 @@ class RowEncoder:
         formatter: rewrites the raw records; None publishes them as they are.
         block_rows: the size of a block. One unusual row makes so many take the slow path.
         needs_topic: a row without tags cannot be sent, unless `names` excludes the empty tag.
+        expects_topic: such a row is skipped, but `skipped_without_topic` names it.
     """
 
     def __init__(
@@ -167,8 +168,11 @@ class RowEncoder:
         formatter: Formatter | None = None,
         block_rows: int = 250,
         needs_topic: bool = False,
+        expects_topic: bool = False,
     ) -> None:
-        self._needs_topic = needs_topic and not names.routes(()) and names.of_tag("") is not None
+        is_unplanned = not names.routes(()) and names.of_tag("") is not None
+        self._needs_topic = needs_topic and is_unplanned
+        self._reports_no_topic = expects_topic and is_unplanned and not needs_topic
         self._block_rows = block_rows
         self._formatter = formatter
         self._event_times = event_times
@@ -178,6 +182,13 @@ class RowEncoder:
         self._names = names
         self._headers = HeaderFactory(source, names.key_hash)
         self._reserved = APPENDED_HEADER_BYTES if late else 0
+
+    def skipped_without_topic(self, rows: Sequence[JournalRow]) -> list[RowKey]:
+        """Return the keys of the rows that should have had a topic, and are not parked for it."""
+        if not self._reports_no_topic or all(map(_TAGS, rows)):
+            return []
+        readable = (row for row in rows if not isinstance(row, UnreadableRow) or row.tags_known)
+        return [RowKey(row.persistence_id, row.sequence_nr) for row in readable if not row.tags]
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:
         """Return all topics of the rows, ignoring rows that are known to be unsendable."""

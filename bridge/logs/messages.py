@@ -68,6 +68,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "backfill_rows_missing": (
         "Rows were deleted or changed before the backfill read them; they are not published."
     ),
+    "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (
         "Rows with the key of an earlier event were dropped; any with another payload is lost."
     ),

@@ -269,7 +269,8 @@ class KafkaShardFactory:
             stored_in=_stored_in(config.journals[journal]),
             event_times=config.records_of(journal).timestamp == "event",
             formatter=formatter_of(config, journal, source, schema_ids),
-            needs_topic=_is_outbox_table(config.journals[journal]),
+            needs_topic=_parks_without_topic(config.journals[journal]),
+            expects_topic=_is_outbox_table(config.journals[journal]),
         )
         heads = None if self._heads is None else self._heads.identity
         takes_over = config.journals[journal].replaces_poller and self._step is None
@@ -404,7 +405,12 @@ def _batch_limits(config: Config) -> BatchLimits:
 
 def _has_aggregate_types(journal: Journal) -> bool:
     """Return whether rows with the same id and different tags belong to different aggregates."""
-    return journal.layout == "debezium-outbox" and journal.effective_layout.sequence_nr is None
+    return journal.layout == "debezium-outbox" and not journal.effective_layout.is_event_store
+
+
+def _parks_without_topic(journal: Journal) -> bool:
+    """Other outbox tables may have such rows on purpose, and parking would hold up their keys."""
+    return journal.replaces_poller or journal.delete_after_ms is not None
 
 
 def _is_outbox_table(journal: Journal) -> bool:

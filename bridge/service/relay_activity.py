@@ -71,6 +71,7 @@ class RelayActivity(ShardObserver):
         self._duplicates = counter("duplicates_dropped", "Rows dropped as duplicates.")
         self._fenced = counter("fenced", "Times that the producer was fenced.")
         self._dead_letters = counter("dead_letters", "Events parked.")
+        self._without_topic = counter("rows_without_topic", "Outbox rows skipped without a topic.")
         self._missing = counter("backfill_rows_missing", "Rows gone before the backfill read them.")
         self._switchovers = counter("database_switchovers", "Proven switch-overs passed.")
         self._latency = histogram(
@@ -87,6 +88,7 @@ class RelayActivity(ShardObserver):
                 metric.labels(journal, shard)
             self._switchovers.labels(journal, shard)
             self._missing.labels(journal, shard)
+            self._without_topic.labels(journal, shard)
             for outcome in ("committed", "failed"):
                 self._transactions.labels(journal, shard, outcome)
             for outcome in ("filled", "expired"):
@@ -128,6 +130,9 @@ class RelayActivity(ShardObserver):
             self._transactions.labels(self._journal, shard, "failed").inc()
         if failure.verdict is Verdict.FENCED:
             self._fenced.labels(self._journal, shard).inc()
+
+    def rows_without_topic(self, shard: int, count: int) -> None:
+        self._without_topic.labels(self._journal, shard).inc(count)
 
     def rows_missing(self, shard: int, count: int) -> None:
         self._missing.labels(self._journal, shard).inc(count)

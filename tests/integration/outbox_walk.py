@@ -17,6 +17,7 @@ from tests.hostile.relays import Relay, draw_kill_point
 from tests.integration.poller import PolledOutbox
 
 _KEYS = ("a", "b", "c")
+_NO_TOPIC = "no topic"
 _MAX_HINTS = 8
 _REPORTS_LOSS = re.compile(
     r"backfill_rows_missing|deleted meanwhile are lost|journal orders: dropped|to be dropped"
@@ -28,7 +29,6 @@ _COMMAND = re.compile(r"`bridge ((?:init|uninstall|cursors (?:reanchor|accept-ro
 @dataclass
 class _Event:
     key: str
-    has_topic: bool
     is_deleted: bool = False
     may_be_lost: bool = False
 
@@ -78,7 +78,7 @@ class Walk:
     # The application.
 
     def _write(self, *, delete=False, has_topic=True, commits=True) -> None:
-        keys = self._rng.choices(_KEYS, k=self._rng.randint(1, 4)) if has_topic else ["no topic"]
+        keys = self._rng.choices(_KEYS, k=self._rng.randint(1, 4)) if has_topic else [_NO_TOPIC]
         insert = f"INSERT INTO outbox (topic, message_key, {self._payload}) VALUES (:t, :k, :b)"
         topic = self._outbox.topic if has_topic else None
         with closing(self._outbox.engine.connect()) as connection:
@@ -91,7 +91,7 @@ class Walk:
             if commits:
                 connection.commit()
                 self.trace.append(f"  events from {len(self._events)}: {keys}")
-                self._events += [_Event(key, has_topic, delete) for key in keys]
+                self._events += [_Event(key, delete) for key in keys]
 
     def _write_and_delete(self) -> None:
         self._write(delete=True)
@@ -198,6 +198,8 @@ class Walk:
         raise AssertionError("the hints do not help")
 
     def _note(self, said: str) -> None:
+        for event in self._events:
+            event.may_be_lost |= event.key == _NO_TOPIC and "rows_without_topic" in said
         if found := _REPORTS_LOSS.search(said):
             self.trace.append(f"    reports a loss: {found[0]}")
             for event in self._events:

@@ -35,7 +35,7 @@ def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
     for n in range(1, 10):
         topic = topics.get(n, "'order'")
         stage.sql(f"INSERT INTO outbox VALUES ({n}, {topic}, 'o{n}', 'T', :p)", p=f'{{"n": {n}}}')
-    stage.configure(columns={"id": "id"}, topics={"exclude": ["audit"]})
+    stage.configure(columns={"id": "id", "sent": False}, topics={"exclude": ["audit"]})
     stage.bridge.call("init")
     stage.sql("DELETE FROM outbox WHERE id IN (1, 7, 9)")
     assert sum(line["rows"] for line in _logged(stage, "backfill_rows_missing")) == 3
@@ -43,6 +43,18 @@ def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
     parked = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
     assert {one["persistence_id"] for one in parked if "no topic" in one["reason"]} == {"o4", "o5"}
     assert stage.verified() == {"parked": len(parked), "compared": 3}
+
+
+@pytest.mark.parametrize("stage", ["postgres"], indirect=True)
+def test_without_the_keys_for_a_poller_a_row_without_a_topic_is_reported_and_holds_up_none(stage):
+    stage.create_outbox()
+    stage.configure()
+    stage.bridge.call("init")
+    stage.sql("INSERT INTO outbox VALUES (gen_random_uuid(), '', 'a', 'T', '{}')")
+    stage.write("a", 1)
+    [line] = _logged(stage, "rows_without_topic")
+    assert (line["rows"], line["first"][0].partition("/")[0]) == (1, "a")
+    assert stage.values() == {"a": [1]}
 
 
 def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):

@@ -261,6 +261,7 @@ class PageRead(Generic[R]):
         read_at_ms: the time of the read, in Unix ms.
         passed: the number of skipped rows, which this relay does not publish.
         late, stalled, rests, checkpoint, pending, blocked, log, missing, repeated: as in `Page`.
+        without_topic: the keys of an outbox table's rows that are skipped for lack of a topic.
     """
 
     rows: Sequence[Encoded[R]]
@@ -280,6 +281,7 @@ class PageRead(Generic[R]):
     log: str | None = None
     missing: int = 0
     repeated: Sequence[RowKey] = ()
+    without_topic: Sequence[RowKey] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,10 +1,12 @@
 """The event loop around the state machine: performs its effects and reports their outcomes."""
 
 from collections import deque
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
+from bridge.core.model.rows import RowKey
 from bridge.core.relay.accumulator import ParkingCounts
 from bridge.core.relay.effects import (
     Attached,
@@ -302,8 +304,10 @@ class RelayDriver:
             self._log.error("backfill_rows_missing", rows=page.missing)
             self._observer.rows_missing(self._shard, page.missing)
         if keys := [*page.repeated, *self._machine.accumulator.take_repeated()]:
-            first = [f"{shortened(pid)}/{number}" for pid, number in keys[:_LOGGED_KEYS]]
-            self._log.warning("keys_repeated", rows=len(keys), first=first)
+            self._log.warning("keys_repeated", rows=len(keys), first=_first_keys(keys))
+        if skipped := page.without_topic:
+            self._log.warning("rows_without_topic", rows=len(skipped), first=_first_keys(skipped))
+            self._observer.rows_without_topic(self._shard, len(skipped))
 
     def _report_stall(self) -> None:
         stalled = self._machine.stats.stalled
@@ -338,3 +342,7 @@ def _is_unbounded(effect: ReaderEffect) -> bool:
     if isinstance(effect, ReadPage):
         return isinstance(effect.position, BackfillPosition | BinlogPosition)
     return isinstance(effect, AttachJournal)
+
+
+def _first_keys(keys: Sequence[RowKey]) -> list[str]:
+    return [f"{shortened(pid)}/{number}" for pid, number in keys[:_LOGGED_KEYS]]

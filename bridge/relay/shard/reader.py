@@ -273,6 +273,7 @@ class ShardReader:
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
             pending=page.pending, blocked=page.blocked, log=page.log, missing=missing,
             repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],
+            without_topic=self._output.encoder.skipped_without_topic(found),
         )  # fmt: skip
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:
