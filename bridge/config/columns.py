@@ -52,6 +52,7 @@ class Columns(BaseModel):
 
     Attributes:
         persistence_id: the columns that form the id, joined by ``/`` if there are several.
+        key_format: whether the id's last column holds bytes.
         optional_key: publish an event whose id is NULL under its `event_id`.
         sequence_nr: the event's sequence number within its entity.
         payload: the event's content.
@@ -76,6 +77,7 @@ class Columns(BaseModel):
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid", hide_input_in_errors=True)
 
     persistence_id: References | None = None
+    key_format: Literal["text", "bytes"] | None = None
     optional_key: bool | None = None
     sequence_nr: IdentifierOrAbsent | None = None
     payload: ValueReference | None = None
@@ -125,6 +127,8 @@ class Columns(BaseModel):
             given["optional_key"] = self.optional_key
         if self.persistence_id:
             given["persistence_id"] = self.persistence_id
+        if self.key_format:
+            given["binary_key"] = self.key_format == "bytes"
         if self.payload_format:
             given["binary"] = self.payload_format == "bytes"
         if self.payload_format or self.content_type:

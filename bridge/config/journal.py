@@ -178,6 +178,8 @@ def _reference_problems(journal: Journal, layout: Layout) -> Iterator[Violation]
     if layout.sequence_nr and any(reference(name).members for name in layout.persistence_id):
         what = "must be columns, not paths; or set `sequence_nr: false` to have events numbered"
         yield ("columns", "persistence_id"), what
+    if layout.binary_key and (layout.sequence_nr or any(reference(n).members for n in layout.key)):
+        yield ("columns", "key_format"), "bytes needs a key without paths, and no `sequence_nr`"
     if layout.binary and reference(layout.payload).members:
         yield ("columns", "payload_format"), "must be text: the payload is a path into JSON"
     headers = [reference(name).header for name in dict.fromkeys(layout.headers)]

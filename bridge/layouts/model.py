@@ -129,6 +129,7 @@ class Layout:
         sent: whatever reads the table itself treats a row with this mark as deleted. The trigger
             and the log readers ignore it.
         keeps_events: the application reads its events again, although they have no numbers.
+        binary_key: the id's last column holds bytes, which are read as UTF-8, or else as hex.
     """
 
     table: str
@@ -156,6 +157,7 @@ class Layout:
     has_many_tables: bool = False
     sent: SentMark | None = None
     keeps_events: bool = False
+    binary_key: bool = False
 
     @property
     def is_event_store(self) -> bool:

@@ -56,7 +56,10 @@ class ColumnSql:
 
         time = part(f"time_{layout.time_format}", layout.timestamp)
         *first, last = layout.persistence_id
-        ids = [*(part("id_part", name) for name in first), part("id", last)]
+        ids = [
+            *(part("id_part", name) for name in first),
+            part("id_bytes" if layout.binary_key else "id", last),
+        ]
         persistence_id = self._fill("joined", parts=self.fragments["join"].join(ids))
         if layout.optional_key:
             persistence_id = f"coalesce({persistence_id}, {part('id', layout.identity)})"

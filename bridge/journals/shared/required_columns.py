@@ -33,6 +33,11 @@ class ColumnTypes:
             (layout.timestamp, self.times.get(layout.time_format, ())),
             (layout.payload, payload),
             (layout.sequence_nr, self.sequence_nr),
+            *(
+                (name, self.binary_payload)
+                for name in layout.persistence_id[-1:]
+                if layout.binary_key
+            ),
             *((name, self.key) for name in layout.persistence_id),
             *self._tag_column(layout),
             (layout.event_type, self.event_type),

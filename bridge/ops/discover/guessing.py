@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
 from bridge.layouts.references import reference, written
-from bridge.ops.discover.tables import TableFacts, plain_name
+from bridge.ops.discover.tables import TableFacts, key_text, plain_name
 
 __all__ = [
     "Guess",
@@ -194,6 +194,7 @@ class _Guesser:
         others = _ranked(
             (*_METADATA, ".*(error|exception|type|response).*"), _DOCUMENTS, self._free
         )
+        others |= _ranked(_KEY[:_TRUSTED], ["bytes"], self._free)
         free = {name: kind for name, kind in self._free.items() if name not in others}
         ranks = _ranked(_PAYLOAD, _DOCUMENTS, free)
         documents = [name for name in free if free[name] != "text" or _holds_json(table, name)]
@@ -261,7 +262,7 @@ class _Guesser:
         has_topic = any(map(names_topic, self._free))
         if has_topic and "stream" not in numbered:  # then it groups topics, not events
             self._free.pop("stream", None)
-        ranks = self._candidates(_KEY, _SCALARS)
+        ranks = self._candidates(_KEY, (*_SCALARS, "bytes"))
         if min(ranks.values(), default=_TRUSTED) >= _TRUSTED:
             columns = [n for n in entities if n in self._free and {n} not in table.unique]
             ranks = dict.fromkeys(numbered, 1) | ranks | dict.fromkeys(columns, len(_KEY))
@@ -280,6 +281,12 @@ class _Guesser:
             others = _alternatives(dict.fromkeys([*entities, *references]))
             reason = f"no key found, so events have no order{others}"
             self.found["persistence_id"] = Guess(identity and identity.value, reason, True)
+        elif name in table.columns and table.columns[name].kind == "bytes":
+            reason = "a key that is not UTF-8 is published as hexadecimal digits"
+            is_text = [key_text(value).encode() == value for value in table.values(name)]
+            self.found["key_format"] = Guess("bytes", reason, not (is_text and all(is_text)))
+            if identity and table.columns[name].nullable:
+                self.found["optional_key"] = Guess(True)
         elif name in numbered and table.columns[numbered[name]][:2] == ("integer", False):
             self.found["sequence_nr"] = Guess(numbered[name], f"it is unique with {name}")
         elif identity and (name not in table.columns or table.columns[name].nullable):
@@ -362,6 +369,9 @@ def mappings(table: TableFacts, beside: Collection[TableFacts] = ()) -> Iterator
         is_binary = table.columns[reference(layout.payload).column].kind == "bytes"
         if is_binary != layout.binary:
             found["payload_format"] = Guess("bytes" if is_binary else "text")
+        key = layout.persistence_id[-1]
+        if "key_format" in custom and custom["persistence_id"].value == key:
+            found["key_format"] = custom["key_format"]
         yield found | dict(_missing_in(layout, table, custom)) | _own_order(layout, custom)
     if custom:
         numbered = {"layout": Guess("custom"), **custom}
@@ -395,8 +405,8 @@ def _missing_in(layout: Layout, table: TableFacts, custom: Guesses) -> Iterator[
         is_new = guess.value not in (None, False, *layout.references)
         if is_new and not guess.unsure:
             yield key, guess
-            if key == "persistence_id" and "optional_key" in custom:
-                yield "optional_key", custom["optional_key"]
+            if key == "persistence_id":
+                yield from ((k, custom[k]) for k in ("optional_key", "key_format") if k in custom)
         elif name or is_new:
             reason = "the event id, so events have no order" if name == layout.identity else "empty"
             others = _alternatives([guess.value] if is_new else [])

@@ -13,7 +13,7 @@ from bridge.layouts import FixedTags, Layout, TagColumn, reference
 from bridge.layouts.references import SCHEMA, TABLE
 from bridge.ops.discover.guessing import time_ms
 from bridge.ops.discover.proposal import JOURNAL, Proposal
-from bridge.ops.discover.tables import SampledRow, TableFacts, value_at
+from bridge.ops.discover.tables import SampledRow, TableFacts, key_text, value_at
 from bridge.redact import redact
 
 __all__ = ["sample_record"]
@@ -73,6 +73,7 @@ def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalR
 
     *scope, own = layout.persistence_id
     if (key := text(own)) is not None:
+        key = key_text(row[own]) if layout.binary_key else key
         escaped = ((text(name) or "").replace("~", "~0").replace("/", "~1") for name in scope)
         key = "/".join((*escaped, key))
     if key is None and layout.optional_key:

@@ -7,7 +7,15 @@ from typing import Literal, NamedTuple
 
 from bridge.layouts.references import member_at, reference
 
-__all__ = ["ColumnFacts", "Obstacle", "SampledRow", "TableFacts", "plain_name", "value_at"]
+__all__ = [
+    "ColumnFacts",
+    "Obstacle",
+    "SampledRow",
+    "TableFacts",
+    "key_text",
+    "plain_name",
+    "value_at",
+]
 
 SampledRow = Mapping[str, str | bytes | None]
 """Values as the database prints them; bytes only in columns of kind ``bytes``."""
@@ -68,6 +76,13 @@ class Obstacle(NamedTuple):
     blocks: Literal["all", "log", "trigger", "pattern"]
     is_grant: bool
     remedy: str
+
+
+def key_text(value: object) -> str:
+    """Return the record key for a value of a binary column, as `key_format: bytes` does."""
+    raw = value if isinstance(value, bytes) else str(value).encode()
+    text = raw.decode(errors="replace")
+    return text if text.encode() == raw and "\0" not in text else raw.hex().upper()
 
 
 def plain_name(name: str) -> str:

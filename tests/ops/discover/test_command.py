@@ -237,3 +237,29 @@ def test_a_sent_status_is_found_beyond_the_sampled_rows(stage):
         "FROM generate_series(1, 50) n",
     )
     assert "sent: {status: SENT}" in discover(stage).out
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("trigger", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_a_binary_key_is_published_as_text_or_else_as_hex(stage, trigger):
+    kind = "bytea" if stage.is_postgres else "blob"
+    stage.sql(f"CREATE TABLE outbox (id serial PRIMARY KEY, kafka_key {kind}, payload json)")
+    invalid = (b"\xff\x01", b"\xc0\x80", b"\xe2\x82", b"\xf4\x90\x80\x80")
+    keys = {text.encode(): text for text in ("o-1", "a\\b", "ü€😀")}
+    keys |= {raw: raw.hex().upper() for raw in invalid}
+
+    def write(number):
+        for key in keys:
+            insert = "INSERT INTO outbox (kafka_key, payload) VALUES (:key, :payload)"
+            stage.sql(insert, key=key, payload=json.dumps({"n": number}))
+
+    write(1)
+    found = discover(stage)
+    assert ("Check key_format" in found.err, "key: F4908080" in found.out) == (True, True), found
+    if trigger:
+        stage.bridge.config.write_text(re.sub("ordering: .*", "install: outbox", found.out))
+    stage.bridge.call("init")
+    write(2)
+    stage.drain()
+    assert stage.values() == {key: [1, 2] for key in keys.values()}
+    assert stage.bridge.verify()["records"] == 2 * len(keys)

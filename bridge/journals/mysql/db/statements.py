@@ -116,7 +116,8 @@ class MysqlStatements:
 
 
 def _has_derived_id(layout: Layout) -> bool:
-    return layout.optional_key or bool(reference(layout.persistence_id[0]).members)
+    is_path = bool(reference(layout.persistence_id[0]).members)
+    return layout.optional_key or layout.binary_key or is_path
 
 
 def _row_key(layout: Layout, found: Mapping[str, MysqlColumn]) -> str | None:

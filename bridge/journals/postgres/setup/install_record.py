@@ -216,6 +216,7 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
         "id": layout.id,
         "event_id": layout.identity,
         "optional_key": layout.optional_key or None,  # earlier records lack it
+        "key_format": "bytes" if layout.binary_key else None,
     }
 
 

@@ -79,6 +79,14 @@ CASE WHEN {event_id} IS NOT NULL THEN substring({digest} FOR 16) END
 -- name: id
 {column}::text
 
+-- name: id_bytes
+-- convert_from() would fail on a zero byte, on invalid UTF-8, or on a character that the database's
+-- encoding lacks.
+CASE WHEN encode({column}, 'hex') ~ ('^(0[1-9a-f]|[1-7].' || CASE getdatabaseencoding() WHEN 'UTF8'
+       THEN '|(c[2-9a-f]|d.|e0[ab].|ed[89].|(e[1-9abcef]|f0[9ab].|f[1-3][89ab].|f48.)[89ab].)[89ab].'
+       ELSE '' END || ')*$')
+     THEN convert_from({column}, 'UTF8') COLLATE "default" ELSE upper(encode({column}, 'hex')) END
+
 -- name: id_part
 -- Escaped as in a JSON pointer, so that distinct ids stay distinct. replace() rejects
 -- nondeterministic collations.
