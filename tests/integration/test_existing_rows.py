@@ -61,10 +61,27 @@ def test_start_now_copies_none_and_a_repair_leaves_them_out_too(outbox):
     assert outbox.verified() == {"unidentified": 3, "compared": 2}
 
 
-def test_a_start_from_the_beginning_warns_of_the_rows_that_init_left_out(outbox):
+def test_a_start_from_the_beginning_is_refused_if_init_has_left_out_rows(outbox):
     outbox.configure(ordering="snapshot", start="now")
     outbox.bridge.call("init")
     outbox.write("a", 4)
     outbox.configure(ordering="snapshot")
-    assert "older_rows_left_out" in outbox.bridge.end_of_run("relay", "--until-caught-up").err
-    assert outbox.values() == {"a": [4]}
+    for _ in range(2):
+        refused = outbox.bridge.end_of_run("relay", "--until-caught-up")
+        assert (refused.code, "ran with `start: now`" in refused.err) == (3, True)
+    outbox.bridge.call("uninstall")
+    outbox.bridge.call("init")
+    outbox.drain()
+    assert sorted(outbox.values()["a"]) == [1, 2, 3, 4]
+
+
+def test_a_re_anchor_from_the_beginning_is_refused_after_a_slot_for_start_now(outbox):
+    outbox.configure(start="now")
+    outbox.bridge.call("init")
+    outbox.sql(
+        "SELECT pg_replication_slot_advance(slot_name, pg_current_wal_lsn())"
+        " FROM pg_replication_slots WHERE database = current_database()"
+    )
+    outbox.configure()
+    refused = outbox.bridge.end_of_call("cursors", "reanchor", "--yes")
+    assert (refused.code, "ran with `start: now`" in refused.err) == (3, True)

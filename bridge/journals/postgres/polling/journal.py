@@ -33,7 +33,7 @@ from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.numbering import warn_of_older_rows
+from bridge.journals.shared.numbering import other_start, warn_of_older_rows
 from bridge.journals.shared.witness import REANCHOR
 from bridge.logs import get_logger
 
@@ -67,6 +67,8 @@ class PostgresJournal(PollingReader):
         catch_up = self._connect(" catch-up")
         with self._errors("opening"):
             self._table = self._state.locate(conn)
+            if cursor is None:
+                self._require_first_rows(conn)
             identity = self._establish(conn, cursor)
             self._watch = CatalogWatch(conn, self._table)
             self._queries = ReadQueries(self._table, self._limits).on(conn)
@@ -118,6 +120,15 @@ class PostgresJournal(PollingReader):
     def close(self) -> None:
         super().close()
         self._conn = self._readers = None
+
+    def _require_first_rows(self, conn: Connection[TupleRow]) -> None:
+        """Refuse a first start at rows that have no copy. Lost cursors must stay recoverable."""
+        if self._start == "now" or self._table.layout.sequence_nr:
+            return
+        has_run = any(key.startswith("witness") for key in self._state.read(conn))
+        floor = PostgresState(("", self._table.table), self._table).get(conn, "floor")
+        if floor is not None and not has_run:
+            raise other_start(self.display_name, self._start, "now")
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
         if self._table.layout.sequence_nr:

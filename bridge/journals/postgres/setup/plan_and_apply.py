@@ -234,6 +234,8 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
         hint = "if the table holds any, relays stop until `bridge cursors reanchor` publishes them"
     elif table.layout.identity:
         hint = "those that the table still holds are copied now"
+        if not (table.layout.id or table.layout.timestamp):
+            hint += ". If `start: now` has left out older rows, none is copied: write them again"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
     yield missed_rows(table.display_name, hint)

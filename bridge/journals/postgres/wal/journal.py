@@ -212,8 +212,9 @@ class WalJournal(PostgresReader):
 
     def _first_numbered(self, session: "_Session", numbering: Numbering) -> Position:
         confirmed = slot_status(session.conn, session.names).confirmed or 0
-        if confirmed <= session.slot.began:
+        if confirmed <= session.slot.began or self._start != "now":
             numbering.require_start(self.display_name, self._start)
+        if confirmed <= session.slot.began:
             return BackfillPosition(by_entity=False)
         if self._renews:
             warn_of_older_rows(self.display_name)
