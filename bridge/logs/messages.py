@@ -66,7 +66,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
     "backfill_order_unknown": "Nothing shows the order of an entity's rows from before `init`.",
     "backfill_rows_missing": (
-        "Rows were deleted or changed before the backfill read them; they are not published."
+        "Rows were deleted or changed before the backfill read them, so it cannot publish them."
     ),
     "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (

@@ -31,7 +31,7 @@ class Removal:
     Attributes:
         objects: the database objects; none if the backend cannot list them.
         lost: describes the unpublished events that were dropped, if there were any.
-        unknown: describes events that may have been lost earlier, with a part of the log.
+        unknown: describes events that may have been lost earlier, with the log or the trigger.
     """
 
     objects: list[str]
@@ -64,6 +64,8 @@ def uninstall_journal(
             what, f"{_DRAIN}, and release parked events; or {_OR_DROP}", code="events-present"
         )
     unknown = None if at_risk else _lost_earlier(installer, position)
+    if config.journals[name].install is not None and before:
+        unknown = _missed_by_trigger(installer)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
     return Removal([one for one in before if one not in after], at_risk, unknown)
@@ -92,6 +94,17 @@ def _lost_earlier(installer: Installer, position: Position | None) -> str | None
     except (SetupError, OperatorError) as e:
         gap = e.what
     return gap and f"events may be unpublished: a part of the log cannot be read, because {gap}"
+
+
+def _missed_by_trigger(installer: Installer) -> str | None:
+    try:
+        problem = next((one.what for one in installer.inspect().errors), None)
+    except (SetupError, OperatorError) as e:
+        problem = e.what
+    return problem and (
+        f"rows may have been written that no relay has seen, because {problem}; any that were "
+        "deleted meanwhile are lost"
+    )
 
 
 def _at_risk(config: Config, name: str, installer: Installer) -> str | None:

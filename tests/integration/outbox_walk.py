@@ -21,7 +21,7 @@ _NO_TOPIC = "no topic"
 _MAX_HINTS = 8
 _REPORTS_LOSS = re.compile(
     r"backfill_rows_missing|deleted meanwhile are lost|journal orders: dropped|to be dropped"
-    r"|part of the log that cannot be read|entry_skipped"
+    r"|part of the log (that )?cannot be read"
 )
 _COMMAND = re.compile(r"`bridge ((?:init|uninstall|cursors (?:reanchor|accept-routing))[^`]*)`")
 

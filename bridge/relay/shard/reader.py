@@ -265,13 +265,11 @@ class ShardReader:
             kept = len(rows)
         if page.originals is not None:
             rows = with_originals(rows, effect.parked, page.originals)
-        # Re-anchoring reads published rows again, which the application may have deleted since.
-        missing = page.missing if self._row_filter is None else 0
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
             passed=page.skipped + len(page.rows) - kept, late=page.late,
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
-            pending=page.pending, blocked=page.blocked, log=page.log, missing=missing,
+            pending=page.pending, blocked=page.blocked, log=page.log, missing=page.missing,
             repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],
             without_topic=self._output.encoder.skipped_without_topic(found),
         )  # fmt: skip

@@ -11,10 +11,12 @@ from bridge.journals.mysql.binlog.compression import InflatedBody
 from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowDecoder, UnreadableError
 from bridge.journals.mysql.binlog.statements import (
     CUT_OFF,
+    may_drop_triggers,
     renamed_columns,
     rollback_target,
     savepoint,
     unlogged_change,
+    writes,
 )
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent
 
@@ -79,10 +81,15 @@ class BeginEntry:
 
 @dataclass(slots=True)
 class InsertEntry:
-    """Rows of the journal, or the reason why the log does not show them."""
+    """Rows of the journal, or the reason why the log does not show them.
+
+    Attributes:
+        if_dropped: the reason for a statement that is harmless only by today's triggers.
+    """
 
     rows: list[LoggedRow]
     unreadable: UnreadableError | None = None
+    if_dropped: UnreadableError | None = None
 
 
 @dataclass(slots=True)
@@ -103,6 +110,7 @@ class EndEntry:
         prepares: the XA id under which a later entry commits or rolls back these rows.
         completes: the XA id of the earlier rows that `committed` refers to.
         renamed: the new names of the journal's columns, by their old names.
+        drops_triggers: see `may_drop_triggers`.
         unreadable: why the journal may have got rows that the log does not show.
     """
 
@@ -111,6 +119,7 @@ class EndEntry:
     completes: str | None = None
     renamed: Mapping[str, str] | None = None
     unreadable: UnreadableError | None = None
+    drops_triggers: bool = False
 
 
 Entry = BeginEntry | InsertEntry | SavepointEntry | RollbackEntry | EndEntry
@@ -203,14 +212,21 @@ class Interpreter:
             return self._unreadable(what, "check that `table` names the journal, and")
         if self._standalone or text in {"COMMIT", "ROLLBACK"}:
             self._standalone = True
-            return EndEntry(text != "ROLLBACK", renamed=renamed_columns(text, schema, self._table))
+            renamed, drops = renamed_columns(text, schema, self._table), may_drop_triggers(text)
+            return EndEntry(text != "ROLLBACK", renamed=renamed, drops_triggers=drops)
         if name := savepoint(text):
             return SavepointEntry(name)
         if name := rollback_target(text):
             return RollbackEntry(name)
         how = self._side_effect(text, schema) if self._side_effect else None
         # Each statement is an entry, so that their indexes do not depend on the catalog.
-        return InsertEntry([]) if how is None else self._as_text(text.split(maxsplit=1)[0], how)
+        verb = text.split(maxsplit=1)[0]
+        if how is not None:
+            return InsertEntry([], self._as_text(verb, how))
+        if not writes(text, schema, self._table[0]):
+            return InsertEntry([])
+        dropped = self._as_text(verb, "its table's triggers may have been dropped since")
+        return InsertEntry([], if_dropped=dropped)
 
     def _control(self, text: str) -> EndEntry | None:
         """Interpret BEGIN or an XA statement; the server prints an XA id the same way in each."""
@@ -233,12 +249,13 @@ class Interpreter:
         what = f"journal {self.display_name}: the binary log cannot be read: {why}"
         return self._unreadable(what, "see the server's error log for the cause, and")
 
-    def _as_text(self, verb: str, how: str) -> Entry:
-        return self._unreadable(
+    def _as_text(self, verb: str, how: str) -> UnreadableError:
+        return UnreadableError(
             f"journal {self.display_name}: a statement ({verb.upper()}) was logged as text, not as "
             f"the rows that it wrote, and {how}",
             "make every session use binlog_format = ROW. If only a privilege is missing, grant it "
-            "and start the relay; otherwise",
+            f"and start the relay; otherwise {SKIP_ENTRY}",
+            code="log-unreadable",
         )
 
     def _unreadable(self, what: str, first: str) -> Entry:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 __all__ = [
     "CUT_OFF",
+    "may_drop_triggers",
     "plain_target",
     "renamed_columns",
     "rollback_target",
@@ -54,6 +55,9 @@ _NEW_COLUMN = re.compile(
     rf"|\bCHANGE\s+(?:COLUMN\s+)?(?:IF\s+EXISTS\s+)?({_NAME})\s+({_NAME})",
     _FLAGS,
 )
+_DROPS = re.compile(
+    _BLANK + r"(?:DROP\s+(?:TRIGGER|TABLE|VIEW)|RENAME\s+TABLE|CREATE\s+OR\s+REPLACE)", _FLAGS
+)
 _RENAME = re.compile(_BLANK + rf"RENAME\b{_BLANK}TABLES?\b", _FLAGS)
 _PAIR = re.compile(rf"{_TABLE}\s+(?:WAIT\s+\d+\s+|NOWAIT\s+)?TO\s+{_TABLE}", _FLAGS)
 _ALTER = re.compile(
@@ -101,6 +105,11 @@ def plain_target(statement: str, schema: str) -> tuple[str, str] | None:
         return None
     calls = _CALL.findall(_QUALIFIER.sub(".", rest))
     return _qualified(target[1], schema) if all(map(_BUILT_IN.fullmatch, calls)) else None
+
+
+def may_drop_triggers(statement: str) -> bool:
+    """Return whether a table's name may lead to fewer triggers after a statement than before."""
+    return _DROPS.match(statement) is not None or any(_renames(statement, ""))
 
 
 def renamed_columns(statement: str, schema: str, table: tuple[str, str]) -> dict[str, str]:

@@ -106,6 +106,8 @@ class Transactions:
         self._stream: BinlogStream | None = None
         self._second: BinlogStream | None = None  # reads another part of the log meanwhile
         self._decoding = GtidState()  # the GTIDs before the rows that are being decoded
+        self._searched = GtidState()  # up to which `_drops_follow` has read the log
+        self._last_drop = GtidState()
 
     def interrupt(self) -> None:
         """Make another thread's running call fail soon."""
@@ -118,6 +120,7 @@ class Transactions:
         Raises:
             GoneError: immediately, if the log after that position is not available.
         """
+        self._searched = self._last_drop = GtidState()
         return self._steps(self._begin(position.taken), position)
 
     def later_renames(self) -> Generator[Mapping[str, str], None, None]:
@@ -263,10 +266,21 @@ class Transactions:
         for at, entry in enumerate(inserts):
             if undone.ranges and at in undone:
                 continue
-            if entry.unreadable is None:
-                yield entry.rows
-            else:
+            if entry.unreadable is not None:
                 self._skipped.skip(entry.unreadable, after)
+            elif entry.if_dropped is not None and self._drops_follow(after):
+                self._skipped.skip(entry.if_dropped, after)
+            else:
+                yield entry.rows
+
+    def _drops_follow(self, after: GtidState) -> bool:
+        """Return whether the log after these GTIDs has a statement that may drop triggers."""
+        end = self._log.end()
+        for outcome in self._scan(self._searched if self._searched.covers(after) else after, end):
+            if outcome.end.drops_triggers:
+                self._last_drop = outcome.after
+        self._searched = end
+        return not after.covers(self._last_drop)
 
     def _rows(
         self,

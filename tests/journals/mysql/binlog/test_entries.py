@@ -144,6 +144,15 @@ def test_a_statement_whose_trigger_writes_events_stops_the_reader(journal, verb,
         reading.poll()
 
 
+def test_a_statement_whose_trigger_was_dropped_since_stops_the_reader(journal):
+    trigger = f"CREATE TRIGGER t AFTER INSERT ON others FOR EACH ROW {_insert('p', 1)}"
+    _run(journal, "CREATE TABLE others (id INT)", trigger)
+    reading = Reading(journal)
+    _run(journal, _AS_TEXT, "INSERT INTO others VALUES (1)", "DROP TRIGGER t")
+    with pytest.raises(OperatorError, match="may have been dropped since"):
+        reading.poll()
+
+
 def test_deleted_events_after_an_unreadable_entry_stay_readable(journal):
     reading = Reading(journal)
     reading.poll()
