@@ -18,6 +18,7 @@ MAX_NAME_LENGTH = 249
 """Longest topic name a broker accepts, in characters."""
 
 _LEGAL = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
+_BROKERS_OWN = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
 _MAX_CACHED = 10_000  # the number of distinct tags is unbounded
 _MAX_CACHED_LENGTH = 2_000
 _DASH = ord("-")
@@ -136,7 +137,7 @@ class TopicNames:
 
     def may_be_tag_topic(self, name: str) -> bool:
         """Return whether this journal's relay could write to a topic of this name."""
-        if name.startswith("__"):  # the brokers' own
+        if name in _BROKERS_OWN:
             return False
         return self._specificity(name) >= 0 and self.other_owner(name) is None
 

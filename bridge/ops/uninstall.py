@@ -64,7 +64,7 @@ def uninstall_journal(
             what, f"{_DRAIN}, and release parked events; or {_OR_DROP}", code="events-present"
         )
     unknown = None if at_risk else _lost_earlier(installer, position)
-    if config.journals[name].install is not None and before:
+    if config.journals[name].install is not None and any("bridge_state" in one for one in before):
         unknown = _missed_by_trigger(installer)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
