@@ -5,7 +5,7 @@ import logging
 import os
 import signal
 import uuid
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, closing
 from functools import cache
 from typing import TYPE_CHECKING, TypeVar
@@ -112,6 +112,17 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
 def pytest_collection_finish() -> None:
     """Exclude the collected modules and tests from later garbage collections."""
     gc.freeze()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Function) -> Generator[None, object, object]:
+    """Destroy the clients of a test's own brokers: they would retry at the cost of a core."""
+    result = yield
+    if "private_kafka" in item.fixturenames or item.nodeid.startswith(_CLUSTER_TESTS):
+        gc.unfreeze()  # a relay in this process may have frozen them
+        gc.collect()
+        gc.freeze()
+    return result
 
 
 def _or_fail(resolve: Callable[[], T]) -> T:

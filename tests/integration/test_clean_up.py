@@ -141,7 +141,7 @@ def test_a_status_needs_its_values(outbox):
     assert (refused.code, "sent: {message_key: [SENT]}" in refused.err) == (3, True)
 
 
-@either_way
+@pytest.mark.parametrize("log", [True, pytest.param(False, marks=pytest.mark.slow)])
 def test_check_tries_the_privilege_that_init_grants(outbox, log):
     role, admin = f"relay_{outbox.topic[-12:]}", outbox.url
     create = (

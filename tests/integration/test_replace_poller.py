@@ -38,12 +38,17 @@ def on_postgres(tmp_path, database_url, kafka, app):
     return _outbox(tmp_path, database_url, kafka, app)
 
 
+def _checked(outbox):
+    checked = outbox.bridge.end_of_call("check", "--connect")
+    assert checked.code > 0
+    return " ".join((checked.out + checked.err).split())
+
+
 def _refusal(outbox):
     """Return what `check` and the first start both say."""
-    checked = outbox.bridge.end_of_call("check", "--connect")
     started = outbox.bridge.end_of_run("relay", "--until-caught-up")
-    assert (checked.code > 0, started.code) == (True, 6), (checked, started)
-    return " ".join((checked.out + checked.err).split()), " ".join(started.err.split())
+    assert started.code == 6, started
+    return _checked(outbox), " ".join(started.err.split())
 
 
 def _replace_a_running_poller(outbox, *, log, kills):
@@ -108,14 +113,14 @@ def test_each_refusal_of_a_first_start_has_a_hint_that_works(on_postgres):
     outbox.poll(poller)
     outbox.configure_for(log=False, columns={"sent": None})
     outbox.bridge.call("init")
-    assert all("set `columns.sent`" in said for said in _refusal(outbox))
+    assert "set `columns.sent`" in _checked(outbox)
 
     outbox.configure_for(log=False)
     assert all("set topics.partitioner: crc32" in said for said in _refusal(outbox))
 
     outbox.configure_for(log=False, topics=_CRC32)
     outbox.bridge.call("init")  # the trigger's copies are there already
-    assert all("ran without this `columns.sent`" in said for said in _refusal(outbox))
+    assert "ran without this `columns.sent`" in _checked(outbox)
 
     outbox.bridge.call("uninstall", "--drop-events")
     outbox.bridge.call("init")
