@@ -78,6 +78,7 @@ _SHARED_POSTGRES = {
 _DEAR_SERVERS = ("apicurio", "cassandra", "fragile_kafka")
 # Each of these tests starts a cluster. Two at once starve every other test on two cores.
 _CLUSTER_TESTS = ("tests/chaos/", "tests/failover/", "tests/integration/test_cassandra_cluster.py")
+_WITH_OWN_BROKERS = ("tests/chaos/", "tests/integration/test_missing_markers.py")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -118,7 +119,7 @@ def pytest_collection_finish() -> None:
 def pytest_runtest_protocol(item: pytest.Function) -> Generator[None, object, object]:
     """Destroy the clients of a test's own brokers: they would retry at the cost of a core."""
     result = yield
-    if "private_kafka" in item.fixturenames or item.nodeid.startswith(_CLUSTER_TESTS):
+    if "private_kafka" in item.fixturenames or item.nodeid.startswith(_WITH_OWN_BROKERS):
         gc.unfreeze()  # a relay in this process may have frozen them
         gc.collect()
         gc.freeze()
