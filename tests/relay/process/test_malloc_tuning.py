@@ -20,7 +20,8 @@ libc.malloc.restype, libc.free.argtypes, libc.mallinfo.restype = (
 )
 {before}
 tune_relay()
-for block in [libc.malloc(40) for _ in range(1000)]:
+blocks = [libc.malloc(40) for _ in range(1000)]  # freeing the list could merge the fastbins
+for block in blocks:
     libc.free(block)
 print(libc.mallinfo().fields[2])
 """
