@@ -99,8 +99,11 @@ def test_each_read_model_is_the_fold_of_the_journal(
                 e.json()["amount"] for one in _ENTITIES for e in read_events(connection, one)
             ]
         heads = "SELECT SUM(sequence_nr) FROM bridge_projection_heads"
-        everything = [(len(amounts) * len(handler_styles.STYLES),)]
-        wait_for("all events are applied", lambda: run_sql(model, heads) == everything)
+        everything = len(amounts) * len(handler_styles.STYLES)
+        # The limit is for a stall: the style that waits applies about one event a second.
+        while (applied := run_sql(model, heads)[0][0]) < everything:
+            wait_for("more events are applied", lambda n=applied: run_sql(model, heads)[0][0] > n)
+        assert applied == everything
 
     total = sum(amounts)
     assert dict(run_sql(model, "SELECT name, n FROM totals")) == {
