@@ -5,11 +5,12 @@ and a load changed: a manager hides rows, a trigger or a signal fires again, or 
 """
 
 import json
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from hashlib import blake2b
+from types import SimpleNamespace
 from typing import Any, Final
 from uuid import UUID
 
@@ -93,26 +94,52 @@ def _is_empty(connection: Any, table: str) -> bool:
 
 
 def _digest(alias: str, model: Any, max_rows: int | None) -> int | None:
-    """Return None if the table is unreadable or too large.
-
-    Natural keys renumber rows, so keys are left out. The order of the rows does not count.
-    """
-    fields = model._meta.local_concrete_fields
-    names = [field.attname for field in fields if not (field.primary_key or field.is_relation)]
+    """Return None if the table is unreadable or too large. The order of the rows does not count."""
+    columns = dict(_columns(model._meta.local_concrete_fields, ()))
     rows: QuerySet[Any] = QuerySet(model).using(alias).order_by()
     total = 0
-    with suppress(DatabaseError), savepoint(connections[alias]):
+    # AttributeError: a custom field cannot be serialized without the rest of its row.
+    with suppress(DatabaseError, AttributeError), savepoint(connections[alias]):
         if max_rows is not None and rows[max_rows:].exists():
             return None
-        for _, *values in rows.values_list("pk", *names).iterator():
-            text = json.dumps(values, sort_keys=True, default=_as_dumped)
+        for _, *values in rows.values_list("pk", *columns).iterator():
+            text = json.dumps(list(map(_as_dumped, columns.values(), values)))
             total += int.from_bytes(blake2b(text.encode(), digest_size=8).digest())
         return total % 2**63
     return None
 
 
-def _as_dumped(value: object) -> str | None:
-    """Return the part of a value that every format of a dump keeps; None for an unknown type."""
+def _columns(fields: Iterable[Any], followed: tuple[Any, ...]) -> Iterator[tuple[str, Any]]:
+    """Yield the lookups, with their fields, whose values a load keeps.
+
+    A reference to a row that a load may renumber is replaced with that row's columns.
+    """
+    for field in fields:
+        if not _may_be_renumbered(field):
+            yield field.attname, field
+        elif field.is_relation and field not in followed:
+            target = field.related_model._meta.local_concrete_fields
+            for lookup, its_field in _columns(target, (*followed, field)):
+                yield f"{field.name}__{lookup}", its_field
+
+
+def _may_be_renumbered(field: Any) -> bool:
+    """No dump has the keys of automatic link tables, and natural keys replace a model's own."""
+    if field.is_relation:
+        return _may_be_renumbered(field.target_field)
+    is_replaced = field.model._meta.auto_created or hasattr(field.model, "natural_key")
+    return bool(field.primary_key and is_replaced)
+
+
+def _as_dumped(field: Any, value: object) -> str:
+    try:
+        return json.dumps(value, sort_keys=True, default=_kept_part)
+    except TypeError:
+        return str(field.value_to_string(SimpleNamespace(**{field.attname: value})))
+
+
+def _kept_part(value: object) -> str:
+    """Return the part of a value that every format of a dump keeps."""
     match value:
         case datetime() | time():
             return value.replace(microsecond=0).isoformat()
@@ -122,4 +149,4 @@ def _as_dumped(value: object) -> str | None:
             return value.hex()
         case date() | timedelta() | UUID():
             return str(value)
-    return None
+    raise TypeError(type(value))

@@ -20,7 +20,7 @@ from bridge.projections import Projection, SqlStore
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.base import opened
 from bridge.projections.stores.control import PartitionStart
-from tests.django.models import Applied, Total
+from tests.django.models import Applied, Owner, Share, Total
 from tests.django.test_dumps import _flush
 from tests.django.test_store import applied, apply, on_postgres, on_sqlite, sql
 from tests.logs.capture import capture_logs
@@ -236,6 +236,37 @@ def test_a_table_that_only_a_trigger_writes_to_is_named_by_dump_and_load(dump):
     _empty_database()
     assert f"the rows of {_TOTAL} are not known" in _load(rest, file)
     assert Total.objects.get().events == 2 * len(ALL)
+
+
+@pytest.fixture
+def shared():
+    Owner.objects.create(id=7, name="other")
+    owner = Owner.objects.create(id=9, name="owner", deputy_id=7)
+    Share.objects.create(id=1, owner=owner, part="1/3").watchers.add(owner)
+
+
+@pytest.mark.usefixtures("projected", "shared")
+def test_rows_that_natural_keys_renumber_load_quietly(dump):
+    file, warning = dump("--natural-primary", "--natural-foreign")
+    _flush()
+    assert (warning, _load(file)) == ("", "")
+    assert Share.objects.get().owner_id != 9
+
+
+@on_sqlite
+@pytest.mark.usefixtures("projected", "shared")
+@pytest.mark.parametrize(
+    "change",
+    ["id = 2", "total_id = 'unrelated'", "owner_id = 7", "part = '2/3'"],
+    ids=["primary key", "foreign key", "natural foreign key", "custom type"],
+)
+def test_a_load_reports_a_trigger_that_changes_only_one_column(dump, change):
+    table = Share._meta.db_table
+    Share.objects.get().watchers.clear()
+    file, _ = dump()
+    _flush()
+    sql(_TRIGGERS["sqlite"][0].format(applied=table, update=f"UPDATE {table} SET {change}"))
+    assert f"the rows of {table} are not known" in _load(file)
 
 
 @on_sqlite
