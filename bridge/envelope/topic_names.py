@@ -68,7 +68,7 @@ class TopicNames:
         everything: the topic that gets every row (``topics.all``), if any.
         others: the app's other journals, whose topic names may overlap with this one's.
         key_hash: picks a key's partition in each of these topics.
-        is_shared: they may hold a poller's records.
+        may_hold_foreign_records: a poller has written to them.
     """
 
     def __init__(
@@ -83,9 +83,9 @@ class TopicNames:
         everything: str | None = None,
         others: Sequence["TopicNames"] = (),
         key_hash: KeyHash = java_hash,
-        is_shared: bool = False,
+        may_hold_foreign_records: bool = False,
     ) -> None:
-        self.is_shared = is_shared
+        self.may_hold_foreign_records = may_hold_foreign_records
         self.key_hash = key_hash
         self._others = others
         self.app, self.journal = app, journal
@@ -101,6 +101,11 @@ class TopicNames:
     def matches_any_topic(self) -> bool:
         """Whether the template is the bare tag, so that a topic's name says nothing."""
         return not (self._before or self._after)
+
+    @property
+    def is_known_by_use_alone(self) -> bool:
+        """Whether neither a topic's name nor its records show that it is this journal's."""
+        return self.may_hold_foreign_records and self.matches_any_topic
 
     def of_tags(self, tags: tuple[str, ...]) -> tuple[str, ...]:
         """Return the distinct topics of these tags in tag order, followed by ``topics.all``."""

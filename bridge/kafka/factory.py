@@ -169,7 +169,7 @@ def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) 
         everything=topics.all,
         others=others,
         key_hash=KEY_HASHES[topics.partitioner],
-        is_shared=config.journals[journal].replaces_poller,
+        may_hold_foreign_records=config.journals[journal].replaces_poller,
     )
 
 

@@ -49,7 +49,7 @@ def journal_topics(config: Config, journal: str, topics: KafkaTopics) -> list[st
     """
     names = topic_names(config, journal)
     found = possible_tag_topics(topics, names, f"{config.app}--")
-    if not (names.is_shared and names.matches_any_topic):
+    if not names.is_known_by_use_alone:
         return found
     cursors = [one.cursor for one in read_cursors(config, journal, topics)]
     if len(cursors) != config.relay.shards or any(one.resharding for one in cursors):

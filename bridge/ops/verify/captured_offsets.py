@@ -137,7 +137,7 @@ def _tag_topics(
         existing = topics.existing()
         if used.issubset(existing):
             break
-    if names.is_shared and names.matches_any_topic and cursor:
+    if names.is_known_by_use_alone and cursor:
         return topics.facts(name for name in used if not name.startswith(internal))
     return topics.facts(
         name for name in existing if names.may_be_tag_topic(name) and not name.startswith(internal)

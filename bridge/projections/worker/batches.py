@@ -165,7 +165,7 @@ class BatchBuilder:
     def _is_foreign(self, record: InboundRecord) -> bool:
         """Return whether it is Debezium's, or that of a poller which the journal has replaced."""
         headers = dict(record.headers)
-        is_shared = self._subscription.names_of(record.topic).is_shared
+        is_shared = self._subscription.names_of(record.topic).may_hold_foreign_records
         return is_connector_record(headers) or (is_shared and "ce_tags" not in headers)
 
     async def _with_replays(
