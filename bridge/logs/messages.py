@@ -56,6 +56,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "parked": "Events were parked or released.",
     "journal_stalled": "Reading the journal is blocked; `why` names the cause.",
     "journal_read_again": "Reading the journal has resumed.",
+    "poller_may_be_running": "A topic has got another producer's records since `bridge init`.",
     "keys_move": "A topic's keys move to other partitions than its former producer chose.",
     "table_cleaned": "Published rows were deleted from the application's table.",
     "table_not_cleaned": "Published rows stay in the application's table for now.",

@@ -1,12 +1,16 @@
 """`bridge init`: prepare the database, and note which rows a poller has sent by then."""
 
+import json
+import time
 from contextlib import closing, suppress
 
 from bridge.config import Config
 from bridge.errors import SetupError, shortened
 from bridge.journals.ports.journal import Installer
+from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.registry import open_outbox_table
-from bridge.relay.take_over import marks_note
+from bridge.layouts import SentMark
+from bridge.relay.take_over import PollerNote
 
 __all__ = ["install_journal"]
 
@@ -19,24 +23,32 @@ def install_journal(
     Raises:
         SetupError: ``columns.sent`` names a status, but not its values.
     """
-    sent = config.journals[name].effective_layout.sent
-    if sent is None or _is_installed(installer):
+    journal = config.journals[name]
+    if not journal.replaces_poller or _is_installed(installer):
         installer.install(relay_role)
         return None
     installer.plan(relay_role)  # names a missing table or column
+    sent, note, left_out = journal.effective_layout.sent, PollerNote(int(time.time() * 1000)), None
     with closing(open_outbox_table(config, name)) as table:
-        marks = table.marks()  # first, so that a row marked during the installation shows
-        other = marks.other and shortened(repr(marks.other))
-        if other and not sent.values:
-            raise SetupError(
-                f"journal {name}: column {sent.column} holds {other}, which is no flag or time",
-                f"name the values that mean sent, as in `sent: {{{sent.column}: [SENT]}}`",
-                code="journal-unfit",
-            )
+        if sent is not None:
+            marks = table.marks()  # first, so that a row marked during the installation shows
+            note = PollerNote(note.time_ms, (sent.column, *sent.values), marks.sent, marks.newest)
+            left_out = _left_out(name, sent, marks)
         installer.install(relay_role)
         if table.noted_marks() is not None:
             return None
-        table.note_marks(marks_note(sent, marks))
+        table.note_marks(json.dumps(note))
+    return left_out
+
+
+def _left_out(journal: str, sent: SentMark, marks: Marks) -> str:
+    other = marks.other and shortened(repr(marks.other))
+    if other and not sent.values:
+        raise SetupError(
+            f"journal {journal}: column {sent.column} holds {other}, which is no flag or time",
+            f"name the values that mean sent, as in `sent: {{{sent.column}: [SENT]}}`",
+            code="journal-unfit",
+        )
     example = f", such as those with {sent.column} {other}" if other else ""
     return f"{marks.sent} rows are marked as sent and left out; {marks.unsent} are not{example}"
 

@@ -3,13 +3,13 @@
 import json
 from collections.abc import Iterable, Sequence
 from contextlib import closing
-from typing import Final
+from typing import Final, NamedTuple
 
 from bridge.config import Config
 from bridge.core.model.partitioners import KEY_HASHES
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
-from bridge.journals.ports.outbox_table import Marks
+from bridge.journals.ports.outbox_table import Marks, OutboxTable
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.admin.topic_identity import cursor_lost, possible_tag_topics, require_empty_topics
 from bridge.kafka.client.brokers import Brokers
@@ -19,7 +19,7 @@ from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
 
-__all__ = ["TakeOver", "marks_note"]
+__all__ = ["PollerNote", "TakeOver"]
 
 _log = get_logger("bridge.relay")
 
@@ -31,9 +31,20 @@ _START_AFRESH: Final = (
 )
 
 
-def marks_note(sent: SentMark, marks: Marks) -> str:
-    """Return what `bridge init` stores of a table's marks. It is a stored format."""
-    return json.dumps([[sent.column, *sent.values], marks.sent, marks.newest])
+class PollerNote(NamedTuple):
+    """What `bridge init` stores of the poller's progress, as a JSON array.
+
+    Attributes:
+        time_ms: when it began, by its own clock.
+        mark: the column and the values of ``columns.sent``; empty if the poller deletes its rows.
+        sent: `Marks.sent` at that time.
+        newest: `Marks.newest` at that time.
+    """
+
+    time_ms: int
+    mark: Sequence[str] = ()
+    sent: int = 0
+    newest: int = 0
 
 
 class TakeOver:
@@ -52,21 +63,41 @@ class TakeOver:
             if table.has_had_cursor():  # so they are lost, or the topics were reset
                 require_empty_topics(self._brokers.topics, self._names, f"{config.app}--")
                 return
-            self._require_foreign_topics(table.tags(_TAG_ROWS, config.topics.max_topics))
+            note = _note_in(table)
+            self._require_foreign_topics(table.tags(_TAG_ROWS, config.topics.max_topics), note)
             if sent is not None:
-                self._require_stopped_poller(sent, table.noted_marks(), table.marks())
+                self._require_stopped_poller(sent, note, table.marks())
 
     def require_same_partitions(self, topic: TopicFacts) -> None:
         """Raise `OperatorError` if the relay would put the topic's keys in other partitions."""
-        self._require_placement(topic, self._keys_and_headers(topic))
+        if records := self._keys_and_headers(topic):
+            self._require_placement(topic, records)
+            with closing(open_outbox_table(self._config, self._name)) as table:
+                self._warn_of_other_producer(topic, records, _note_in(table))
 
-    def _require_foreign_topics(self, tags: Sequence[str]) -> None:
-        source = self._config.source_of(self._name).encode()
+    def _require_foreign_topics(self, tags: Sequence[str], note: PollerNote | None) -> None:
         for topic in self._brokers.topics.facts(self._topics(tags)).values():
             records = self._keys_and_headers(topic)
-            if any(record.headers.get("ce_source") == source for record in records):
+            if any(map(self._is_own, records)):
                 raise cursor_lost(topic.name)
             self._require_placement(topic, records)
+            self._warn_of_other_producer(topic, records, note)
+
+    def _is_own(self, record: LogRecord) -> bool:
+        return record.headers.get("ce_source") == self._config.source_of(self._name).encode()
+
+    def _warn_of_other_producer(
+        self, topic: TopicFacts, records: Iterable[LogRecord], note: PollerNote | None
+    ) -> None:
+        """A poller that deletes its rows leaves no other trace. But a topic may be shared."""
+        times = (one.timestamp_ms or 0 for one in records if not self._is_own(one))
+        if note is not None and max(times, default=0) > note.time_ms:
+            _log.warning(
+                "poller_may_be_running",
+                topic=topic.name,
+                hint="if that was the poller, its events are published again. Before the first "
+                f"start, {_START_AFRESH}",
+            )
 
     def _topics(self, tags: Sequence[str]) -> Iterable[str]:
         """A template without a fixed part matches all topics, so only known tags count there."""
@@ -77,12 +108,11 @@ class TakeOver:
     def _keys_and_headers(self, topic: TopicFacts) -> list[LogRecord]:
         return [one._replace(value=None) for one in last_records(self._brokers.settings, [topic])]
 
-    def _require_stopped_poller(self, sent: SentMark, noted: str | None, now: Marks) -> None:
+    def _require_stopped_poller(self, sent: SentMark, note: PollerNote | None, now: Marks) -> None:
         """Old marked rows may be deleted meanwhile, so the newest one is compared too."""
-        mark, count, newest = json.loads(noted) if noted else (None, 0, 0)
-        if mark != [sent.column, *sent.values]:
+        if note is None or note.mark != [sent.column, *sent.values]:
             what = "`bridge init` ran without this `columns.sent`"
-        elif now.sent > count or now.newest > newest:
+        elif now.sent > note.sent or now.newest > note.newest:
             what = f"rows were marked as sent in {sent.column} after `bridge init`"
         else:
             return
@@ -120,3 +150,8 @@ class TakeOver:
     def _names_partitioner(self) -> bool:
         sections = (self._config.topics, self._config.journals[self._name].topics)
         return any(one is not None and "partitioner" in one.model_fields_set for one in sections)
+
+
+def _note_in(table: OutboxTable) -> PollerNote | None:
+    text = table.noted_marks()
+    return None if text is None else PollerNote(*json.loads(text))

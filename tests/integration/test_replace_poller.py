@@ -18,6 +18,7 @@ pytestmark = pytest.mark.extended
 
 _KEYS = [f"k{n}" for n in range(8)]
 _CRC32 = {"partitioner": "crc32"}
+_RUNNING = "poller_may_be_running"
 either_way = pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
 
 
@@ -151,6 +152,30 @@ def test_a_topic_that_no_row_named_at_the_first_start_is_checked_at_its_first_us
     assert (stopped.code, "topics.partitioner: crc32" in stopped.err) == (6, True)
     outbox.configure_for(log=True, columns={"sent": False}, topics=_CRC32)
     outbox.drain()
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.parametrize("rows_remain", [True, False])
+def test_a_poller_that_deletes_its_rows_after_init_is_reported(on_postgres, rows_remain):
+    outbox, poller = on_postgres, on_postgres.producer()
+
+    def poll():
+        outbox.add(*_KEYS)
+        outbox.poll(poller)
+        outbox.sql("DELETE FROM outbox")
+
+    poll()
+    outbox.configure_for(log=True, columns={"sent": False}, topics=_CRC32)
+    outbox.bridge.call("init")
+    poll()
+    if not rows_remain:  # so only its first event names the topic
+        assert _RUNNING in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+        return
+    outbox.add(*_KEYS)
+    assert _RUNNING in outbox.bridge.end_of_call("check", "--connect").err
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.bridge.call("init")
+    assert _RUNNING not in outbox.bridge.end_of_run("relay", "--until-caught-up").err
     assert outbox.consumed() == outbox.written
 
 
