@@ -21,7 +21,7 @@ from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
 from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
 from bridge.journals.postgres.setup.install_record import Damage, drift
-from bridge.journals.postgres.setup.install_step import InstallStep
+from bridge.journals.postgres.setup.install_step import InstallStep, Names
 from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.setup.placement import (
     installed,
@@ -31,6 +31,7 @@ from bridge.journals.postgres.setup.placement import (
 )
 from bridge.journals.postgres.setup.preconditions import server_preconditions, table_preconditions
 from bridge.journals.postgres.setup.relay_role import check_relay_role
+from bridge.journals.postgres.setup.repair import unknown_age_query
 from bridge.journals.postgres.setup.required_columns import has_formatted_headers
 from bridge.journals.postgres.setup.trials import check_trigger_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
@@ -105,6 +106,8 @@ def install(
     found = _precheck(conn, table, start)
     steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
     _execute(conn, table, steps, LockRetry(pause, limit_s))
+    for risk in _rows_of_unknown_age(conn, table, found.damage):
+        _log.warning("install_warning", what=risk.what, hint=risk.hint)
     refuse(check_trigger_runs(conn, table))
 
 
@@ -235,10 +238,29 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
     elif table.layout.identity:
         hint = "those that the table still holds are copied now"
         if not (table.layout.id or table.layout.timestamp):
-            hint += ". If `start: now` has left out older rows, none is copied: write them again"
+            hint += ", and so are rows from before `start: now` that were rewritten since"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
     yield missed_rows(table.display_name, hint)
+
+
+def _rows_of_unknown_age(
+    conn: Connection, table: JournalTable, damage: Damage
+) -> Iterator[Finding]:
+    """Report the rows that a repair has not copied. To copy old rows could not be undone."""
+    query = unknown_age_query(Names(table), damage)
+    if query is None or PostgresState(("", table.table), table).get(conn, "floor") is None:
+        return
+    [(count, key, highest)] = conn.execute(query.encode()).fetchall()
+    if count:
+        column = table.layout.id or f"{table.layout.timestamp} (in ms)"
+        yield warning(
+            f"{count} rows of {table.display_name} are not published, and their age is unknown: "
+            "the trigger has missed them, or they predate `start: now` and were rewritten since. "
+            f"Their {column} is at most {highest}, and one has the key {shortened(repr(key))}",
+            "delete the missed ones and insert them again, or they are lost; `bridge verify` "
+            "counts them as unidentified",
+        )
 
 
 def _without_parsing(table: JournalTable) -> JournalTable:

@@ -18,7 +18,7 @@ from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.triggers import NO_CTID, UNCOPIED, TableTraits, WaitingRows
 from bridge.layouts import Layout
 
-__all__ = ["begin_repair", "copy_waiting", "finish_waiting", "repairs"]
+__all__ = ["begin_repair", "copy_waiting", "finish_waiting", "repairs", "unknown_age_query"]
 
 _FILE = "repair"
 _RESERVED = sql.Literal(10**10)
@@ -74,6 +74,19 @@ def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: b
     return [*statements, *([names.fill(_FILE, "end_repair")] if damage else [])]
 
 
+def unknown_age_query(names: Names, damage: Damage) -> str | None:
+    """Return a query for the rows that `repairs` leave out as possibly older than ``start: now``.
+
+    It selects their count, one of their keys, and their highest id or time.
+    """
+    layout = names.table.layout
+    if damage < Damage.MISSED or layout.sequence_nr or not (layout.id or layout.timestamp):
+        return None
+    source, missed = _missed_rows(names, damage)
+    parts = {"missed": sql.SQL(missed), "above_floor": _part(names, "above_floor")}
+    return names.fill(_FILE, "unknown_age", source=source, **parts)
+
+
 def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
     # The trigger saves a row whether it is marked or not.
     source = stored_source(replace(names.table, columns=replace(layout, sent=None)), "tableoid")
@@ -110,14 +123,20 @@ def _locate_saved_rows(names: Names, saved_bytes: str) -> str:
 def _recover(names: Names, damage: Damage) -> list[str]:
     table = names.table
     if table.layout.sequence_nr is None:
-        wanted = names.fill(_FILE, "has_no_number")
+        source, wanted = _missed_rows(names, damage)
         if table.layout.id or table.layout.timestamp:
             wanted += f" AND {names.fill(_FILE, 'above_floor')}"
-        if damage is Damage.SWAPPED:
-            return [_copy_in_order(names, stored_source(table, "xmin", "cmin"), wanted)]
-        return [_copy_in_order(names, aged_rows(table), f"after_install AND {wanted}")]
+        return [_copy_in_order(names, source, wanted)]
     missed = "true" if damage is Damage.SWAPPED else f"({bypassed_query(table, 1)}) > 0"
     return [names.fill(_FILE, "require_reanchor", missed=sql.SQL(missed))]
+
+
+def _missed_rows(names: Names, damage: Damage) -> tuple[sql.Composable, str]:
+    """Return a source, and the condition for its rows that the trigger may have missed."""
+    unknown = names.fill(_FILE, "has_no_number")
+    if damage is Damage.SWAPPED:
+        return stored_source(names.table, "xmin", "cmin"), unknown
+    return aged_rows(names.table), f"after_install AND {unknown}"
 
 
 def _copy_in_order(names: Names, source: sql.Composable, wanted: str) -> str:

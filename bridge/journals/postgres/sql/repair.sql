@@ -59,6 +59,11 @@ ON CONFLICT DO NOTHING
 NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'floor'
                                   AND moment <= CASE WHEN key = 'floor' THEN value::bigint END)
 
+-- name: unknown_age
+-- An old row that was updated looks the same as a missed one with a low id or an early time.
+SELECT count(*), min(persistence_id COLLATE "C"), max(moment) FROM {source} AS j
+WHERE {missed} AND NOT {above_floor}
+
 -- name: has_no_number
 event_key IS NOT NULL
 AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key = j.event_key)
