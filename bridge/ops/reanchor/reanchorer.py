@@ -76,11 +76,12 @@ class Reanchorer(CursorReset):
     def require_decided(self) -> None:
         """Raise `OperatorError` if events may be lost or duplicated, and no option allows that."""
         if self._reads_log and not self._drops_events:
-            self._log_loss.require_none(self._journal, deletes_rows=self._comparison.deletes_rows())
+            self._log_loss.require_none(self._journal)
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_AGE)):
             raise OperatorError(
-                f"journal {self._journal}: {count} rows have no record, and neither an id nor a "
-                "time that shows whether they predate `start: now`",
+                f"journal {self._journal}: {count} rows have no record, and may predate `start: "
+                "now`: they have no id or time above those at the first `bridge init`, but may "
+                "have been committed later",
                 "add `--if-unknown publish`, which also publishes the rows from before the first "
                 "`bridge init` unless you delete them first, or `--if-unknown skip`, which loses "
                 "the later ones; `--dry-run --report FILE` lists them",
