@@ -34,6 +34,7 @@ from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime, ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
+from bridge.relay.start_check import CompleteProgress
 from bridge.retry import attempts
 
 __all__ = ["assemble_relay", "process_name", "require_no_running_relays", "slot_holder"]
@@ -110,7 +111,8 @@ def _purger(config: Config, journal: str, brokers: Brokers, runtime: ThreadRunti
     if open_outbox(config, journal) is not None:
         found.append(OutboxPurger(partial(open_outbox, config, journal), published, runtime))
     if config.journals[journal].delete_after_ms is not None:
-        found.append(TableCleaner(partial(open_outbox_table, config, journal), published, runtime))
+        complete = CompleteProgress(published, config, journal)
+        found.append(TableCleaner(partial(open_outbox_table, config, journal), complete, runtime))
     return Purgers(found)
 
 

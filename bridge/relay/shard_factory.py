@@ -57,6 +57,7 @@ from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
 from bridge.relay.shard.transactions.written_cursors import later_witness_of
+from bridge.relay.start_check import StartCheckedJournal
 from bridge.relay.take_over import TakeOver
 
 __all__ = [
@@ -234,6 +235,8 @@ class KafkaShardFactory:
         clients, owned = self._clients(shard), Shard(shard, self._shards)
         limits = config.relay.page_limits
         rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
+        if shard == 0 and self._step is None:
+            rows = StartCheckedJournal(rows, config, journal)
         reader = ShardReader(
             self._wrapped(rows),
             output,

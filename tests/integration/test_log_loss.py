@@ -12,6 +12,8 @@ from tests.waiting import wait_until
 pytestmark = pytest.mark.extended
 
 _REANCHOR = ("cursors", "reanchor", "--yes")
+_TIME = 1_700_000_000_000
+_AGES = {"id": {"id": "n"}, "timestamp": {"timestamp": "n", "timestamp_format": "ms"}}
 _EVENTS = (
     "CREATE TABLE events (persistence_id varchar(255), sequence_nr bigint, payload text,"
     " tags text, timestamp bigint, PRIMARY KEY (persistence_id, sequence_nr))"
@@ -60,7 +62,9 @@ def _refused(outbox, *command):
 
 
 def _stops(outbox):
-    assert outbox.bridge.end_of_run("relay", "--until-caught-up").code == 6
+    ended = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert ended.code == 6, ended
+    return ended.err
 
 
 def _event_store(outbox):
@@ -96,14 +100,17 @@ def test_rows_of_unknown_age_need_a_decision(outbox):
 
 
 @_SLOW_ON_BINLOG
-def test_a_gap_is_refused_only_if_an_event_store_deletes_rows(outbox):
+def test_a_gap_is_refused_although_an_event_store_shows_no_deletion(outbox):
     _event_store(outbox)
     _append(outbox, 1, 2)
     outbox.drain()
     _append(outbox, 3)
+    outbox.sql("INSERT INTO events VALUES ('b', 1, '{}', 'order', 1)")
+    outbox.sql("DELETE FROM events WHERE persistence_id = 'b'")
     _lose_the_log(outbox)
     outbox.bridge.call("init")
-    shown = outbox.bridge.call(*_REANCHOR)
+    assert "--drop-events" in _refused(outbox, *_REANCHOR)
+    shown = outbox.bridge.call(*_REANCHOR, "--drop-events")
     assert ("not compared" in shown, "agree" in shown) == (True, False)
     _append(outbox, 4)
     outbox.sql("DELETE FROM events WHERE sequence_nr IN (1, 4)")
@@ -175,6 +182,63 @@ def test_a_row_with_an_id_from_before_the_start_is_old(outbox):
     _lose_the_log(outbox)
     outbox.bridge.end_of_call(*_REANCHOR)  # under `binlog`, it asks for a new start
     outbox.bridge.call("init")
+    assert "no relay has read is lost" in outbox.bridge.end_of_call("check", "--connect").out
+    assert "no relay has read is lost" in _stops(outbox)
     outbox.bridge.call(*_REANCHOR, "--drop-events")
     assert outbox.values() == {"a": [2]}
     assert outbox.verified() == {"before_start": 1, "compared": 1}
+
+
+def _renew_the_log(outbox):
+    _lose_the_log(outbox)
+    if outbox.mysql:  # so that it asks for a new start
+        _refused(outbox, *_REANCHOR)
+    outbox.bridge.call("init")
+
+
+@pytest.mark.parametrize("age", ["id", pytest.param("timestamp", marks=pytest.mark.slow)])
+def test_a_row_that_commits_after_the_start_with_a_lower_id_or_time_is_not_old(outbox, age):
+    """The old row with the same id or time is deleted, so that a count would show nothing."""
+    outbox.sql("ALTER TABLE outbox ADD COLUMN n bigint")
+    insert = "INSERT INTO outbox VALUES (:id, 'order', :key, 'Changed', :payload, :n)"
+
+    def write(key, n):
+        outbox.sql(insert, id=str(uuid.uuid4()), key=key, payload=f'{{"n": {n}}}', n=_TIME + n)
+
+    write("old", 2)
+    outbox.configure(start="now", columns=_AGES[age])
+    outbox.bridge.call("init")
+    write("slow", 2)
+    write("new", 3)
+    outbox.sql("DELETE FROM outbox WHERE aggregateid = 'old'")
+    _renew_the_log(outbox)
+    assert "1 rows have no record" in _refused(outbox, *_REANCHOR, "--drop-events")
+    outbox.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "publish")
+    assert outbox.values() == {"slow": [2], "new": [3]}
+
+
+@_SLOW_ON_BINLOG
+def test_a_later_start_now_makes_no_row_of_a_gap_old(outbox, kafka):
+    outbox.configure()
+    outbox.bridge.call("init")
+    outbox.write("a", 1)
+    outbox.drain()
+    outbox.write("a", 2)
+    outbox.configure(start="now")
+    _renew_the_log(outbox)
+    assert "1 rows have no record" in _refused(outbox, *_REANCHOR, "--drop-events")
+    kafka.delete_topics(prefix=outbox.app)
+    assert "may or may not predate" in outbox.bridge.end_of_call("check", "--connect").out
+
+
+@pytest.mark.slow
+def test_topics_can_be_reset_after_a_lost_log_that_a_relay_has_read(outbox, kafka):
+    outbox.configure()
+    outbox.bridge.call("init")
+    outbox.write("a", 1)
+    outbox.drain()
+    _renew_the_log(outbox)
+    outbox.bridge.call("init")
+    kafka.delete_topics(prefix=outbox.app)
+    outbox.drain()
+    assert outbox.values() == {"a": [1]}

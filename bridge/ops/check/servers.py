@@ -46,6 +46,7 @@ from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.retained_wal import retained_wal_problems
 from bridge.ops.status.switchover import SWITCHOVER_HINT, switchover_text
 from bridge.ops.topic_plan import TAG_ROWS
+from bridge.relay.start_check import ignored_start, require_first_cursor
 
 __all__ = ["check_servers"]
 
@@ -191,9 +192,9 @@ class _JournalTopics:
         self, found: list[CommittedCursor], health: JournalHealth
     ) -> Iterator[CheckResult]:
         if not found:
-            start = self._config.journals[self._name].start
-            yield CheckResult("ok", self._about, f"no cursor: the relay will start at: {start}")
+            yield from catch_errors(self._about, self._check_first_start())
             return
+        yield from catch_errors(self._about, self._check_start(found[0].cursor))
         shards = self._config.relay.shards
         if any(one.cursor.shards != shards for one in found):
             what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
@@ -209,6 +210,15 @@ class _JournalTopics:
         yield CheckResult("ok", self._about, "the database matches the cursor")
         if refusal := id_reuse_problem(self._config, self._name, health, found[0].cursor):
             yield result_of_error(self._about, refusal)
+
+    def _check_first_start(self) -> Iterator[CheckResult]:
+        require_first_cursor(self._config, self._name)
+        start = self._config.journals[self._name].start
+        yield CheckResult("ok", self._about, f"no cursor: the relay will start at: {start}")
+
+    def _check_start(self, cursor: Cursor) -> Iterator[CheckResult]:
+        if ignored := ignored_start(self._config, self._name, cursor):
+            yield CheckResult("warning", self._about, ignored.what, ignored.hint)
 
     def _check_routing(self, found: list[CommittedCursor]) -> Iterator[CheckResult]:
         try:

@@ -89,6 +89,7 @@ class AutomaticReanchoring:
 class _UnattendedReanchorer(Reanchorer):
     """Refuses what an operator would not confirm, and records the lost events."""
 
+    _obeys_start = False  # only an operator publishes rows that `start: now` has left out
     _loss: Mapping[str, bytes] = {}
 
     def require_decided(self) -> None:

@@ -42,6 +42,8 @@ class CursorReset:
         BridgeError: the database or the brokers cannot be read.
     """
 
+    _obeys_start = True
+
     def __init__(self, config: Config, journal: str) -> None:
         self._config = config
         self._journal = journal
@@ -51,7 +53,14 @@ class CursorReset:
         self._cursors = [one.cursor for one in read_cursors(config, journal, brokers.topics)]
         for cursor in self._cursors:
             require_same_routing(cursor, routing_of(config, journal))
-        self._start = find_start_point(config, journal, self._cursors, brokers.topics, self._owner)
+        self._start = find_start_point(
+            config,
+            journal,
+            self._cursors,
+            brokers.topics,
+            self._owner,
+            obeys_start=self._obeys_start,
+        )
         self._shards = self._start.cursor.shards
 
     def _begin(self, notes: Mapping[str, bytes]) -> None:

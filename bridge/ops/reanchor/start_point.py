@@ -57,12 +57,19 @@ class StartPoint:
 
 
 def find_start_point(
-    config: Config, journal: str, cursors: Sequence[Cursor], topics: _Topics, owner: str
+    config: Config,
+    journal: str,
+    cursors: Sequence[Cursor],
+    topics: _Topics,
+    owner: str,
+    *,
+    obeys_start: bool = True,
 ) -> StartPoint:
     """Return the start point, given the current cursors, database and topics.
 
     Args:
         cursors: the cursors of all shards; empty if they are lost.
+        obeys_start: a later ``start: beginning`` replaces the cursors' origin.
 
     Raises:
         OperatorError: the start cannot be determined, or the topics cannot be reused.
@@ -74,7 +81,12 @@ def find_start_point(
     ids = _topic_ids(cursors, topics)
     known = cursors[0] if cursors else None
     attached = _attached(config, journal, cursors)
-    position = reanchor_origin(journal, known, attached.identity, attached.position)
+    from_beginning = obeys_start and config.journals[journal].start == "beginning"
+    position = (
+        attached.position
+        if from_beginning
+        else reanchor_origin(journal, known, attached.identity, attached.position)
+    )
     first = Cursor(
         app=config.app,
         journal=journal,

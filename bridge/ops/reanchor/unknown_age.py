@@ -1,4 +1,4 @@
-"""Find the rows that may or may not predate `start: now`, because they have no id or time."""
+"""Find the rows that may or may not predate `start: now`: no id or time shows them as new."""
 
 from contextlib import ExitStack, closing
 
@@ -16,7 +16,10 @@ _TABLES = "CREATE TABLE rows (pid BLOB, id INTEGER, PRIMARY KEY (pid, id)) WITHO
 
 
 class RowsOfUnknownAge(TempDatabase):
-    """An on-disk set of these rows, for a journal whose relay numbers the events."""
+    """An on-disk set of these rows, for a journal whose relay numbers the events.
+
+    It also has the rows that `bridge init` has proven old, but those are in no backfill.
+    """
 
     def __init__(self, config: Config, journal: str) -> None:
         super().__init__(_TABLES)
@@ -26,7 +29,7 @@ class RowsOfUnknownAge(TempDatabase):
                 rows = (
                     (row.persistence_id, event_id_digest((row.event_id or "").encode()))
                     for row in table.rows()
-                    if row.state == RowState.UNIDENTIFIED
+                    if row.state != RowState.EXPECTED
                 )
                 self._insert("INSERT OR IGNORE INTO rows VALUES (?, ?)", rows)
             on_failure.pop_all()

@@ -10,16 +10,34 @@ from bridge.journals.mysql.binlog.reset_detector import require_same_log
 from bridge.journals.mysql.binlog.start import PURGED, is_available, start_position
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.session import MysqlSession
-from bridge.journals.mysql.db.state import write_state
+from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.table import STATE_TABLE
+from bridge.journals.mysql.setup.inspect import check_primary
 from bridge.journals.mysql.setup.installer import MysqlInstaller
-from bridge.journals.shared.log_gap import LOG_GAP_KEY
+from bridge.journals.ports.findings import refuse
+from bridge.journals.ports.start import StartRecord
+from bridge.journals.shared.log_gap import LOG_GAP_KEY, UNREAD_KEY, log_start_record, unread_flag
 
 __all__ = ["BinlogInstaller"]
 
 
 class BinlogInstaller(MysqlInstaller):
     """Installs for the reader that the table names."""
+
+    def install(self, relay_role: str | None) -> None:
+        with self._connection() as (session, _):
+            if self._began(session) is not None and recorded_gap(session, self._relay) is None:
+                state = read_state(session, *self._relay)
+                if (flag := unread_flag(state)) != state.get(UNREAD_KEY, ""):
+                    refuse(check_primary(session))
+                    write_state(session, self._relay, {UNREAD_KEY: flag})
+        super().install(relay_role)
+
+    def start_record(self) -> StartRecord:
+        """Implement `RecordsStart`."""
+        with self._connection() as (session, _):
+            gap = recorded_gap(session, self._relay)
+            return log_start_record(read_state(session, *self._relay), gap.why if gap else None)
 
     def only_in_log(self, position: Position | None) -> int:
         with self._connection() as (session, ddl):
@@ -51,9 +69,11 @@ class BinlogInstaller(MysqlInstaller):
                 return gap.why
             if taken is not None and not end_now(session).covers(taken):
                 return None  # a restored database: the cursor has read all that it has
-            if not self._continues(session, began if taken is None else taken):
-                return PURGED
-            return None
+            if taken is not None and self._continues(session, taken):
+                return None
+            # After a failover the cursor may be in another history, while the whole log is there.
+            is_after_start = taken is None or taken.covers(began)
+            return None if is_after_start and self._continues(session, began) else PURGED
 
     def accept_log_gap(self) -> None:
         with self._connection() as (session, _):

@@ -34,6 +34,13 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
+from bridge.journals.shared.aged_rows import (
+    MAX_SUMMED_ROWS,
+    OLD_ROWS_KEY,
+    BackfillChoice,
+    OldRows,
+    plan_listing,
+)
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
 from bridge.journals.shared.witness import REANCHOR
 
@@ -96,7 +103,8 @@ class NumberedStart:
         was_reset = state.get(ABANDONED) == RESET
         retained = None if was_reset else self._retained()
         with open_snapshot(session, self._url) as (snapshot, seen, until):
-            numbering = self._number_rows(snapshot, start)
+            listing = self._plan_listing(snapshot, start)
+            numbering = self._number_rows(snapshot, start, listing)
         began = seen if retained is None else retained
         skipped = SkippedEntries(until)
         self._remove_logged(began, until, skipped)
@@ -107,6 +115,7 @@ class NumberedStart:
                 record_gap(session, reader, Gap(PURGED, retained))
             skipped.store(session, self._table)
             write_state(session, reader, {BEGAN: str(began), NUMBERING_KEY: numbering.text})
+            write_state(session, reader, {OLD_ROWS_KEY: listing.old.text})
             for key in (_REQUESTED, ABANDONED, STOPPED_AT, NOTED_EVENT):
                 session.rows(load("state", "forget"), {**self._named, "key": key})
 
@@ -120,16 +129,30 @@ class NumberedStart:
                 return since
         return None
 
-    def _number_rows(self, snapshot: MysqlSession, start: str) -> Numbering:
+    def _plan_listing(self, snapshot: MysqlSession, start: str) -> BackfillChoice:
+        def highest() -> int | None:
+            found = snapshot.value(self._sql.get("binlog", "floor"))
+            return None if found is None else int(found)
+
+        def summed(floor: int) -> tuple[int, int]:
+            bounds = {"floor": str(floor), "limit": str(MAX_SUMMED_ROWS)}
+            [(rows, total)] = snapshot.rows(self._sql.get("originals", "sum_old_rows", **bounds))
+            return int(rows), int(total)
+
+        earlier = numbering_of(self._session, self._reader)
+        recorded = OldRows.parse(read_state(self._session, *self._reader).get(OLD_ROWS_KEY))
+        return plan_listing(start, earlier, recorded, highest, summed)
+
+    def _number_rows(
+        self, snapshot: MysqlSession, start: str, listing: BackfillChoice
+    ) -> Numbering:
         """Number the backfill. With ``start: now``, it is what may be newer than the first init."""
         session, sql = self._session, self._sql
         earlier = numbering_of(session, self._reader)
         last = max(int(session.value(load("binlog", "clock_us"))), earlier.last if earlier else 0)
-        if start == "now" and (earlier is None or earlier.start != start):
-            highest = snapshot.value(sql.get("binlog", "floor"))
-            return Numbering(start, last, None if highest is None else int(highest))
-        floor = earlier.floor if earlier and start == "now" else None
-        wanted = "TRUE" if floor is None else f"(COALESCE(age, 0) = 0 OR age > {floor})"
+        if listing.is_empty:
+            return Numbering(start, last, listing.floor)
+        wanted = "TRUE" if listing.above is None else f"NULLIF(age, 0) > {listing.above}"
         warn_of_unknown_order(snapshot, self._table, sql, wanted)
         statement = sql.get("install", "keys_in_order", wanted=wanted)
         listed_by = None
@@ -138,7 +161,7 @@ class NumberedStart:
             add_keys(session, self._reader, keys)
             last += len(keys)
             listed_by = digested_columns(self._table.layout)
-        return Numbering(start, last, floor, listed_by)
+        return Numbering(start, last, listing.floor, listed_by)
 
     def _remove_logged(self, since: GtidState, until: GtidState, skipped: SkippedEntries) -> None:
         """Take the rows that were inserted between two positions out of the backfill."""

@@ -10,9 +10,11 @@ from psycopg.rows import TupleRow
 
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.ports.journal import Installer
+from bridge.journals.ports.start import StartRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
@@ -74,6 +76,13 @@ class PostgresInstaller(Installer):
     def bypassed(self, limit: int) -> int:
         with self._connection() as conn:
             return bypassed_rows(conn, self._table, limit)
+
+    def start_record(self) -> StartRecord:
+        """Implement `RecordsStart`."""
+        with self._connection() as conn:
+            table = located(conn, self._table)
+            floor = PostgresState(("", table.table), table).get(conn, "floor")
+        return StartRecord(left_out_rows=floor is not None)
 
     def _inspect(self, conn: Connection[TupleRow]) -> Inspection:
         found = inspect(conn, self._table)

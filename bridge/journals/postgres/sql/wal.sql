@@ -241,16 +241,24 @@ SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint * 1000
 -- name: floor
 SELECT max({age}) FROM {stored} AS journal
 
+-- name: sum_old_rows
+SELECT count(*), coalesce(sum(('x' || left(encode(event_key, 'hex'), 15))::bit(60)::bigint), 0)
+FROM (SELECT event_key FROM {stored} AS journal
+      WHERE coalesce({age}, 0) = 0 OR {age} <= {floor} LIMIT {limit}) AS old_rows
+
+-- name: count_rows
+SELECT count(*) FROM {member}
+
 -- name: number_before
 -- For events without sequence numbers: lists each one's key with its number. Without a rising column
--- or a time, transaction and command ids give the order. A row of unknown age is not taken for old.
+-- or a time, transaction and command ids give the order.
 INSERT INTO {before}
 SELECT {app}, {journal}, key, number, number
 FROM (SELECT key, {base} + row_number() OVER (ORDER BY moment, age DESC, command, location) AS number
       FROM (SELECT DISTINCT ON (1) encode(event_key, 'hex') AS key, moment, age(xmin) AS age,
                    cmin::text::bigint AS command, location
             FROM {stored} AS journal
-            WHERE {floor}::bigint IS NULL OR coalesce({age}, 0) = 0 OR {age} > {floor}
+            WHERE {floor}::bigint IS NULL OR nullif({age}, 0) > {floor}
             ORDER BY 1, 2) AS distinct_events) AS numbered
 
 -- Samples entities for one whose first events were deleted before the start position.
@@ -262,6 +270,9 @@ GROUP BY persistence_id HAVING min(first_nr) > 1 LIMIT 1
 
 -- name: noted
 SELECT value FROM {state} WHERE app = {app} AND journal = {journal} AND key = {key}
+
+-- name: all_noted
+SELECT key, value FROM {state} WHERE app = {app} AND journal = {journal}
 
 -- name: note
 INSERT INTO {state} AS noted (app, journal, key, value) VALUES ({app}, {journal}, {key}, {value})

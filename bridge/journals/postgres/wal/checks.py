@@ -24,6 +24,7 @@ from bridge.journals.postgres.wal.slot import (
     slot_name,
     slot_status,
 )
+from bridge.journals.postgres.wal.unlisted_tables import check_unlisted
 from bridge.journals.shared.messages import SAMPLED_ENTITIES
 
 __all__ = ["check_log", "check_publisher", "check_replication", "check_server"]
@@ -68,6 +69,7 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         yield from _check_failover(conn, names)
         if table.numbers_events:
             yield from check_renamed(conn, names)
+            yield from check_unlisted(conn, names)
         else:
             yield from _check_compaction(conn, table, names)
 

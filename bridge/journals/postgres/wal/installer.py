@@ -5,12 +5,14 @@ It adds nothing to a third-party table: it creates a publication, a slot and bri
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.journals.ports.findings import Inspection, refuse
+from bridge.journals.ports.start import StartRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.home import located
@@ -42,10 +44,20 @@ from bridge.journals.postgres.wal.slot_creation import (
     removal_statements,
     slot_statements,
 )
-from bridge.journals.shared.log_gap import LOG_GAP_KEY, warn_of_gap
+from bridge.journals.postgres.wal.unlisted_tables import check_unlisted
+from bridge.journals.shared.log_gap import (
+    LOG_GAP_KEY,
+    UNREAD_KEY,
+    log_start_record,
+    unread_flag,
+    warn_of_gap,
+)
 from bridge.journals.shared.messages import holds_events
+from bridge.logs import get_logger
 
 __all__ = ["WalInstaller"]
+
+_log = get_logger("bridge.journals")
 
 
 class WalInstaller(PostgresInstaller):
@@ -81,6 +93,8 @@ class WalInstaller(PostgresInstaller):
                 create_publication(conn, names)
                 create_slot(conn, self._url, names, self._start)
                 conn.execute(names.statement("forget_witnesses").encode())
+                for risk in check_unlisted(conn, names):
+                    _log.warning("install_warning", what=risk.what, hint=risk.hint)
             if self._table.is_pattern:
                 accept_members(conn, self._table, names)
 
@@ -151,6 +165,14 @@ class WalInstaller(PostgresInstaller):
             if read_state(conn, names, LOG_GAP_KEY):
                 write_state(conn, names, LOG_GAP_KEY, "")
 
+    def start_record(self) -> StartRecord:
+        with self._with_slot() as (conn, names):
+            state = _state_of(conn, names)
+            slot, now = recorded(conn, names), slot_status(conn, names)
+        record = log_start_record(state, state.get(LOG_GAP_KEY))
+        has_backfill = slot is not None and (now.confirmed or 0) <= slot.began
+        return record if has_backfill else replace(record, has_unknown_age=False)
+
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""
         if is_pooled(conn):
@@ -173,7 +195,14 @@ def _record_gap(conn: Connection[TupleRow], names: WalNames) -> None:
     slot, now = recorded(conn, names), slot_status(conn, names)
     if slot is not None and not now.is_sealed and (why := damage(slot, now)):
         warn_of_gap(names.table.display_name, why)
+        state = _state_of(conn, names)
+        if not state.get(LOG_GAP_KEY):
+            write_state(conn, names, UNREAD_KEY, unread_flag(state))
         write_state(conn, names, LOG_GAP_KEY, why)
+
+
+def _state_of(conn: Connection[TupleRow], names: WalNames) -> dict[str, str]:
+    return dict(conn.execute(names.statement("all_noted").encode()).fetchall())
 
 
 def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:

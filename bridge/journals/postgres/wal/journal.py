@@ -50,6 +50,7 @@ from bridge.journals.postgres.wal.slot_copy import SlotCopy
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.journals.postgres.wal.unfit_tables import rows_of_members
+from bridge.journals.postgres.wal.unlisted_tables import unlisted_rows
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.log_silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
@@ -251,7 +252,10 @@ class WalJournal(PostgresReader):
         if not (self._table.numbers_events and self._renews):
             return page
         page = with_missing(page, partial(session.originals.count_listed, session.conn))
-        return replace(page, originals=session.originals.of_backfill)
+        unlisted = unlisted_rows(session.conn, session.names) if page.end == then else 0
+        return replace(
+            page, originals=session.originals.of_backfill, missing=page.missing + unlisted
+        )
 
     def _read_log(self, session: "_Session", position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:

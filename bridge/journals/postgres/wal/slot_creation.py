@@ -6,6 +6,7 @@ it will stream. The events in that snapshot are recorded in `bridge_before`.
 
 import time
 from contextlib import closing
+from functools import partial
 from typing import Any
 
 import psycopg
@@ -16,7 +17,9 @@ from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.wal.lockout import lockout_statement
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
-from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, slot_status
+from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, read_state, slot_status
+from bridge.journals.postgres.wal.unlisted_tables import record_unlisted
+from bridge.journals.shared.aged_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
 
 __all__ = [
@@ -153,15 +156,33 @@ def _note_before(
 def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Numbering:
     """Number the backfill. With ``start: now``, it is what may be newer than the first slot."""
     [(base,)] = conn.execute(names.statement("clock_us").encode())
-    earlier = numbering_of(conn, names)
-    if start == "now" and (earlier is None or earlier.start != start):
-        [(floor,)] = conn.execute(names.statement("floor").encode())
-        return Numbering(start, base, floor)
-    floor = earlier.floor if earlier and start == "now" else None
-    statement = names.statement("number_before", base=sql.Literal(base), floor=sql.Literal(floor))
-    count = conn.execute(statement.encode()).rowcount
+    listing = plan_listing(
+        start,
+        numbering_of(conn, names),
+        OldRows.parse(read_state(conn, names, OLD_ROWS_KEY)),
+        partial(_highest, conn, names),
+        partial(_summed, conn, names),
+    )
+    write_state(conn, names, OLD_ROWS_KEY, listing.old.text)
+    if listing.is_empty:
+        return Numbering(start, base, listing.floor)
+    if names.table.is_pattern:
+        record_unlisted(conn, names)
+    bounds = {"base": sql.Literal(base), "floor": sql.Literal(listing.above)}
+    count = conn.execute(names.statement("number_before", **bounds).encode()).rowcount
     listed_by = digested_columns(names.table.layout) if count else None
-    return Numbering(start, base + count, floor, listed_by)
+    return Numbering(start, base + count, listing.floor, listed_by)
+
+
+def _highest(conn: Connection[Any], names: WalNames) -> int | None:
+    [(highest,)] = conn.execute(names.statement("floor").encode())
+    return None if highest is None else int(highest)
+
+
+def _summed(conn: Connection[Any], names: WalNames, floor: int) -> tuple[int, int]:
+    bounds = {"floor": sql.Literal(floor), "limit": sql.Literal(MAX_SUMMED_ROWS)}
+    [(count, total)] = conn.execute(names.statement("sum_old_rows", **bounds).encode())
+    return int(count), int(total)
 
 
 def _await_commits(conn: Connection[Any], names: WalNames) -> None:

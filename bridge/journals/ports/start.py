@@ -1,0 +1,30 @@
+"""What an installation knows about its start, beyond any cursor."""
+
+from dataclasses import dataclass
+from typing import Protocol, runtime_checkable
+
+__all__ = ["RecordsStart", "StartRecord"]
+
+
+@dataclass(frozen=True, slots=True)
+class StartRecord:
+    """The facts that decide whether a cursor obeys the configured ``start``.
+
+    Attributes:
+        left_out_rows: `bridge init` ran with ``start: now`` and gave the existing rows no sequence
+            numbers, so only a new installation can publish them.
+        has_unknown_age: a new cursor's backfill has rows that may predate ``start: now``.
+        unread_gap: why a part of the log cannot be read, if it was lost before any relay ran.
+    """
+
+    left_out_rows: bool = False
+    has_unknown_age: bool = False
+    unread_gap: str | None = None
+
+
+@runtime_checkable
+class RecordsStart(Protocol):
+    """An `Installer` whose `install` fixes where a journal starts."""
+
+    def start_record(self) -> StartRecord:
+        """Read the record; it needs only the relay's privileges, and scans no table."""

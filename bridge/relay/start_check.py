@@ -1,0 +1,151 @@
+"""Detect a cursor that does not begin where the configured ``start`` says."""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import Position
+from bridge.core.model.rows import JournalRow, Page
+from bridge.core.relay.effects import Attached
+from bridge.core.relay.reanchoring import skips_events
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.journal import JournalReader
+from bridge.journals.ports.start import RecordsStart, StartRecord
+from bridge.journals.registry import open_installer
+from bridge.logs import get_logger
+from bridge.relay.process.outbox_purger import JournalProgress
+
+__all__ = [
+    "CompleteProgress",
+    "IgnoredStart",
+    "StartCheckedJournal",
+    "ignored_start",
+    "require_first_cursor",
+]
+
+_REANCHOR = "run `bridge cursors reanchor`, which publishes them after the newer events"
+_REINSTALL = (
+    "stop the writers, let the relays catch up and stop them; then run `bridge uninstall` and "
+    "`bridge init`"
+)
+_FROM_LOG = f"{_REINSTALL}, and `bridge cursors reanchor --drop-events`"
+_WITH_TRIGGER = f"{_REINSTALL}, and publish the table again under another `app`, to new topics"
+
+_log = get_logger("bridge.relay")
+
+
+class IgnoredStart(NamedTuple):
+    """A warning that the rows from before the journal's start are not published."""
+
+    what: str
+    hint: str
+
+
+def ignored_start(config: Config, name: str, cursor: Cursor) -> IgnoredStart | None:
+    """Return a warning if ``start`` was changed to ``beginning`` after the first cursor.
+
+    Raises:
+        SetupError: it was, and the clean-up would delete the unpublished rows.
+    """
+    journal = config.journals[name]
+    if journal.start != "beginning" or not journal.capabilities.has_commit_order:
+        return None
+    numbers_events = journal.capabilities.numbers_events
+    if journal.effective_layout.sequence_nr is None and _record(config, name).left_out_rows:
+        remedy = _FROM_LOG if numbers_events else _WITH_TRIGGER
+    elif not numbers_events and skips_events(cursor.origin, history=journal.install is not None):
+        remedy = _REANCHOR
+    else:
+        return None
+    what = (
+        f"journal {name} has `start: beginning`, but began with `start: now`: the rows from before "
+        "that are not published"
+    )
+    if journal.delete_after_ms is not None:
+        raise SetupError(
+            f"{what}, and `delete_after_ms` would delete them",
+            f"remove `delete_after_ms` until they are published or deleted, and {remedy}",
+            code="journal-unfit",
+        )
+    return IgnoredStart(what, f"set `start: now` if no consumer needs them. Otherwise {remedy}")
+
+
+def require_first_cursor(config: Config, name: str) -> None:
+    """Raise `OperatorError` if a first cursor needs a decision that only a re-anchor can take."""
+    if not config.journals[name].capabilities.reads_log:
+        return
+    record = _record(config, name)
+    if record.unread_gap:
+        why = f"a part of the log that no relay has read is lost, because {record.unread_gap}"
+    elif record.has_unknown_age:
+        why = "`bridge init` has found rows that may or may not predate `start: now`"
+    else:
+        return
+    raise OperatorError(
+        f"journal {name} has no cursor, and {why}",
+        "run `bridge cursors reanchor`, which asks for your decision and creates the cursors",
+        code="log-lost",
+    )
+
+
+def _record(config: Config, name: str) -> StartRecord:
+    installer = open_installer(config, name)
+    return installer.start_record() if isinstance(installer, RecordsStart) else StartRecord()
+
+
+class CompleteProgress:
+    """Gives the clean-up, which does not wait for a shard, no cursor that has skipped rows."""
+
+    def __init__(
+        self, published: Callable[[], JournalProgress | None], config: Config, name: str
+    ) -> None:
+        self._published = published
+        self._config = config
+        self._name = name
+        self._is_complete = False
+
+    def __call__(self) -> JournalProgress | None:
+        """Return the progress of all shards, or raise as `ignored_start` does."""
+        progress = self._published()
+        if progress is not None and not self._is_complete:
+            ignored_start(self._config, self._name, progress.cursor)
+            self._is_complete = True
+        return progress
+
+
+class StartCheckedJournal:
+    """Wraps the reader of shard 0, whose cursor is the first, and applies both checks."""
+
+    def __init__(self, journal: JournalReader, config: Config, name: str) -> None:
+        self._journal = journal
+        self._config = config
+        self._name = name
+        self._has_compared = False
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        attached = self._journal.attach(cursor)
+        if cursor is None:
+            require_first_cursor(self._config, self._name)
+        elif not self._has_compared:
+            if ignored := ignored_start(self._config, self._name, cursor):
+                _log.warning("start_ignored", what=ignored.what, hint=ignored.hint)
+            self._has_compared = True
+        return attached
+
+    def read(self, position: Position, *, settle: bool) -> Page:
+        return self._journal.read(position, settle=settle)
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[Sequence[JournalRow], bool]:
+        return self._journal.read_entity(persistence_id, first, last)
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        return self._journal.renew_witness(committed)
+
+    def interrupt(self) -> None:
+        self._journal.interrupt()
+
+    def close(self) -> None:
+        self._journal.close()
