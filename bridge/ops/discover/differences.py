@@ -46,6 +46,11 @@ def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bo
             "No id or time orders the present rows, so they may be published out of order. "
             "Set `columns.id` or `timestamp`, or let the present relay finish them first."
         )
+    elif not layout.id:
+        found.append(
+            f"Only {layout.timestamp} orders the present rows, so those with equal times may be "
+            "published out of order. Set `columns.id`, or let the present relay finish them first."
+        )
     if outside := _outside_payload(table, layout):
         found.append(
             f"The value is {layout.payload} alone, without {' and '.join(outside)}. Consumers that "

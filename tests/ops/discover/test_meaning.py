@@ -160,7 +160,8 @@ def test_a_named_layout_is_ordered_by_the_tables_own_id_or_time(columns, added):
     facts = table("outbox", f"{columns} {DEBEZIUM}")
     found = proposed(facts)
     assert (found.keys["layout"].value, values(found.columns)) == ("debezium-outbox", added)
-    assert "out of order" not in warnings(facts)
+    assert "No id or time orders" not in warnings(facts)
+    assert ("equal times may be published out of order" in warnings(facts)) == ("id" not in added)
 
 
 @pytest.mark.parametrize(
