@@ -20,7 +20,7 @@ class FindingKind(Enum):
     UNEXPECTED = ("unexpected", True, "records that no journal row explains")
     CHANGED = ("changed", True, "payload, type or time differ between the row and its record")
     REPEATED_KEY = ("repeated_key", True, "several rows have one id and sequence number")
-    COMPACTED = ("compacted", False, "the journal has deleted these rows since")
+    COMPACTED = ("compacted", False, "these rows were deleted since, or marked as sent")
     NOT_PUBLISHED_YET = ("not_published_yet", False, "committed after the relay's cursor")
     PARKED = ("parked", False, "waiting in the dead-letter topic; see `bridge dlq list`")
     DISCARDED = ("discarded", False, "discarded by an operator; see `bridge dlq list`")
@@ -97,6 +97,7 @@ class Report:
         records: the committed records in all its topics.
         compared: the records whose content matches their row.
         paired: the records that have a row, whatever their content.
+        given_up_at_ms: when a re-anchoring last went on without events that it could not read.
     """
 
     def __init__(
@@ -111,6 +112,7 @@ class Report:
         self.buckets = buckets
         self.keys_only = keys_only
         self.compared = self.paired = 0
+        self.given_up_at_ms: int | None = None
         self._reported = reported
         self.rows = 0
         self.records = 0
@@ -139,7 +141,7 @@ class Report:
     def complete(self) -> bool:
         """True when there was something to compare, and nothing was left out."""
         whole = self.buckets == 1 and not self.keys_only and not self.not_compared
-        return whole and self.result != "nothing_compared"
+        return whole and self.given_up_at_ms is None and self.result != "nothing_compared"
 
     def coverage(self) -> dict[str, Any]:
         """Return the ``coverage`` object of the JSON output."""
@@ -148,6 +150,7 @@ class Report:
             "keys_only": self.keys_only,
             "compared": self.compared,
             "not_compared": {kind.key: count for kind, count in self.not_compared.items()},
+            **({} if self.given_up_at_ms is None else {"given_up_at_ms": self.given_up_at_ms}),
         }
 
     def add(self, kind: FindingKind, example: Example) -> None:

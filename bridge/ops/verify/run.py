@@ -31,6 +31,7 @@ from itertools import chain
 
 from bridge.config import Config
 from bridge.core.model.partitioners import java_hash
+from bridge.envelope.given_up import given_up_at_ms
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -111,6 +112,7 @@ def verify(
     captured = capture_offsets(config, journal, brokers)
     buckets = bucket_count(sample, captured.partitions.values())
     report = Report(journal, buckets=buckets, keys_only=keys_only)
+    report.given_up_at_ms = given_up_at_ms(captured.parked.notes)
     selection = Selection(random.randrange(buckets), buckets)
     compare(config, brokers, captured, selection, report, progress)
     return report

@@ -21,13 +21,14 @@ _ADVICE: Final = {
     "duplicated": "another producer writes to the topic, or the cursor topic was lost: check the "
     "records' headers before a projection counts them twice",
     "inverted": "consumers that skip lower sequence numbers lose these events: check the "
-    "records' headers to identify their producer",
+    "records' headers to identify their producer. An accepted change of topics.partitioner also "
+    "moves keys",
     "unexpected": "another producer writes to the topic, or the journal was restored to a time "
     "before these records (then run `bridge cursors reanchor`): grant the Write ACL only to the "
     "relay. For Debezium's records, stop the connector and run `bridge cut-over`",
     "changed": "the row was rewritten after it was published, or copied wrongly, or the journal "
-    "was restored; consumers have the record's version. If the application rewrites rows on "
-    "purpose, use --keys-only",
+    "was restored, or the table's ids were restarted; consumers have the record's version. If the "
+    "application rewrites rows on purpose, use --keys-only",
     "repeated_key": "only one of the rows can be that event: include the column that distinguishes "
     "them in `columns.persistence_id`, or give the others new sequence numbers",
 }
@@ -60,6 +61,9 @@ def _not_compared(report: Report) -> str:
         parts.append("older events")
     if report.keys_only:
         parts.append("payloads, types and times")
+    if report.given_up_at_ms is not None:
+        when = datetime.fromtimestamp(report.given_up_at_ms / 1000, UTC)
+        parts.append(f"any events that the re-anchor of {when:%Y-%m-%d %H:%M} UTC has given up")
     return f"; not compared: {', '.join(parts)}" if parts else ""
 
 
@@ -72,6 +76,8 @@ def _verdict(report: Report) -> str:
         verdict = "journal and topics agree"
     elif report.keys_only:
         verdict = "no difference in keys and order"
+    elif report.given_up_at_ms is not None:
+        verdict = f"no difference in the {report.compared:,} records that were compared"
     else:
         verdict = f"journal and topics agree in the {report.compared:,} records that were compared"
     return verdict + _not_compared(report)
