@@ -67,7 +67,8 @@ def require_same_routing(cursor: Cursor, configured: Routing) -> None:
         f"journal {cursor.journal}: the configuration would move events: "
         f"{'; '.join(found[:_SHOWN])}{more}",
         f"undo the change (journals.{cursor.journal}.topics keeps one journal's topic names), or "
-        "run `bridge cursors accept-routing`",
+        "run `bridge cursors accept-routing`. A key's earlier events stay where they are, so stop "
+        "the relays and let the consumers read to the end first",
         code="routing-changed",
     )
 

@@ -140,6 +140,11 @@ class TopicNames:
         tag = mapped[0] if mapped else _unescaped(escaped)
         return tag if self.of_tag(tag) == topic else None
 
+    def unescaped(self, topic: str) -> str:
+        """Return the name that a topic would have if its tag were not escaped."""
+        tag = None if topic in self._mapping.values() else self.tag_of(topic)
+        return topic if tag is None else self._before + tag + self._after
+
     def may_be_tag_topic(self, name: str) -> bool:
         """Return whether this journal's relay could write to a topic of this name."""
         if name in _BROKERS_OWN:

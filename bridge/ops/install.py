@@ -10,7 +10,7 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.registry import open_outbox_table
 from bridge.layouts import SentMark
-from bridge.relay.take_over import PollerNote
+from bridge.relay.take_over import PollerNote, mark_of
 
 __all__ = ["install_journal"]
 
@@ -28,11 +28,12 @@ def install_journal(
         installer.install(relay_role)
         return None
     installer.plan(relay_role)  # names a missing table or column
-    sent, note, left_out = journal.effective_layout.sent, PollerNote(int(time.time() * 1000)), None
+    sent, left_out = journal.effective_layout.sent, None
+    note = PollerNote(time.time_ns() // 1_000_000, mark_of(sent))
     with closing(open_outbox_table(config, name)) as table:
         if sent is not None:
             marks = table.marks()  # first, so that a row marked during the installation shows
-            note = PollerNote(note.time_ms, (sent.column, *sent.values), marks.sent, marks.newest)
+            note = note._replace(sent=marks.sent, newest=marks.newest)
             left_out = _left_out(name, sent, marks)
         installer.install(relay_role)
         if table.noted_marks() is not None:

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterable, Sequence
 from contextlib import closing
+from itertools import filterfalse
 from typing import Final, NamedTuple
 
 from bridge.config import Config
@@ -19,7 +20,7 @@ from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
 
-__all__ = ["PollerNote", "TakeOver"]
+__all__ = ["PollerNote", "TakeOver", "mark_of"]
 
 _log = get_logger("bridge.relay")
 
@@ -36,15 +37,20 @@ class PollerNote(NamedTuple):
 
     Attributes:
         time_ms: when it began, by its own clock.
-        mark: the column and the values of ``columns.sent``; empty if the poller deletes its rows.
+        mark: see `mark_of`.
         sent: `Marks.sent` at that time.
         newest: `Marks.newest` at that time.
     """
 
     time_ms: int
-    mark: Sequence[str] = ()
+    mark: Sequence[str]
     sent: int = 0
     newest: int = 0
+
+
+def mark_of(sent: SentMark | None) -> list[str]:
+    """Return the column and the values of ``columns.sent``; none if the poller deletes its rows."""
+    return [sent.column, *sent.values] if sent else []
 
 
 class TakeOver:
@@ -69,13 +75,28 @@ class TakeOver:
                 self._require_stopped_poller(sent, note, table.marks())
 
     def require_same_partitions(self, topic: TopicFacts) -> None:
-        """Raise `OperatorError` if the relay would put the topic's keys in other partitions."""
+        """Raise `OperatorError` if the relay would put keys in other partitions or topics."""
+        self._require_same_names([topic.name])
         if records := self._keys_and_headers(topic):
             self._require_placement(topic, records)
             with closing(open_outbox_table(self._config, self._name)) as table:
                 self._warn_of_other_producer(topic, records, _note_in(table))
 
+    def running_poller(self, topics: Iterable[TopicFacts]) -> str | None:
+        """Describe a sign that the poller has run beside the relays, which write these topics."""
+        sent = self._config.journals[self._name].effective_layout.sent
+        with closing(open_outbox_table(self._config, self._name)) as table:
+            if (note := _note_in(table)) is None or note.mark != mark_of(sent):
+                return None
+            if sent is not None:
+                return _marked_since(sent, note, table.marks())
+        for topic in topics:
+            if self._has_others(self._keys_and_headers(topic), note):
+                return f"another producer has written to topic {topic.name} after `bridge init`"
+        return None
+
     def _require_foreign_topics(self, tags: Sequence[str], note: PollerNote | None) -> None:
+        self._require_same_names(self._names.of_tags(tuple(tags)))
         for topic in self._brokers.topics.facts(self._topics(tags)).values():
             records = self._keys_and_headers(topic)
             if any(map(self._is_own, records)):
@@ -83,15 +104,30 @@ class TakeOver:
             self._require_placement(topic, records)
             self._warn_of_other_producer(topic, records, note)
 
+    def _require_same_names(self, topics: Iterable[str]) -> None:
+        """A poller does not escape a tag, so consumers may be waiting on another topic."""
+        escaped = {plain: one for one in topics if (plain := self._names.unescaped(one)) != one}
+        if escaped and (existing := escaped.keys() & self._brokers.topics.existing()):
+            plain = min(existing)
+            raise OperatorError(
+                f"events for the existing topic {plain} would go to {escaped[plain]}",
+                f"add `{self._names.tag_of(escaped[plain])}: {plain}` to topics.map",
+                code="take-over-refused",
+            )
+
     def _is_own(self, record: LogRecord) -> bool:
         return record.headers.get("ce_source") == self._config.source_of(self._name).encode()
+
+    def _has_others(self, records: Iterable[LogRecord], note: PollerNote) -> bool:
+        """Return whether another producer has written one of the records after the note."""
+        others = filterfalse(self._is_own, records)
+        return any((one.timestamp_ms or 0) > note.time_ms for one in others)
 
     def _warn_of_other_producer(
         self, topic: TopicFacts, records: Iterable[LogRecord], note: PollerNote | None
     ) -> None:
         """A poller that deletes its rows leaves no other trace. But a topic may be shared."""
-        times = (one.timestamp_ms or 0 for one in records if not self._is_own(one))
-        if note is not None and max(times, default=0) > note.time_ms:
+        if note is not None and self._has_others(records, note):
             _log.warning(
                 "poller_may_be_running",
                 topic=topic.name,
@@ -109,18 +145,15 @@ class TakeOver:
         return [one._replace(value=None) for one in last_records(self._brokers.settings, [topic])]
 
     def _require_stopped_poller(self, sent: SentMark, note: PollerNote | None, now: Marks) -> None:
-        """Old marked rows may be deleted meanwhile, so the newest one is compared too."""
-        if note is None or note.mark != [sent.column, *sent.values]:
-            what = "`bridge init` ran without this `columns.sent`"
-        elif now.sent > note.sent or now.newest > note.newest:
-            what = f"rows were marked as sent in {sent.column} after `bridge init`"
-        else:
-            return
-        raise OperatorError(
-            f"journal {self._name}: {what}, so sent events may be published again",
-            _START_AFRESH,
-            code="take-over-refused",
-        )
+        what: str | None = "`bridge init` ran without this `columns.sent`"
+        if note is not None and note.mark == mark_of(sent):
+            what = _marked_since(sent, note, now)
+        if what:
+            raise OperatorError(
+                f"journal {self._name}: {what}, so sent events may be published again",
+                _START_AFRESH,
+                code="take-over-refused",
+            )
 
     def _require_placement(self, topic: TopicFacts, records: Iterable[LogRecord]) -> None:
         keys = {(one.key, one.partition) for one in records if one.key}
@@ -136,7 +169,10 @@ class TakeOver:
             f"partitions than topics.partitioner {configured} picks, so their order would break"
         )
         if fitting := [name for name, count in moved.items() if not count]:
-            hint = f"set topics.partitioner: {fitting[0]}, which keeps them where they are"
+            hint = (
+                f"set topics.partitioner: {fitting[0]}, which keeps them where they are. It "
+                "applies to all of the journal's topics, and moves the keys of those in use"
+            )
         elif self._names_partitioner():
             _log.warning("keys_move", topic=topic.name, error=what)
             return
@@ -155,3 +191,10 @@ class TakeOver:
 def _note_in(table: OutboxTable) -> PollerNote | None:
     text = table.noted_marks()
     return None if text is None else PollerNote(*json.loads(text))
+
+
+def _marked_since(sent: SentMark, note: PollerNote, now: Marks) -> str | None:
+    """Old marked rows may be deleted meanwhile, so the newest one is compared too."""
+    if now.sent > note.sent or now.newest > note.newest:
+        return f"rows were marked as sent in {sent.column} after `bridge init`"
+    return None

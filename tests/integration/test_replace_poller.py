@@ -179,6 +179,24 @@ def test_a_poller_that_deletes_its_rows_after_init_is_reported(on_postgres, rows
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.parametrize("is_named_at_the_start", [True, False])
+def test_a_topic_whose_name_would_be_escaped_is_not_replaced(on_postgres, is_named_at_the_start):
+    outbox, name = on_postgres, f"{on_postgres.topic}--v2"
+    admin = AdminClient({"bootstrap.servers": outbox.servers})
+    admin.create_topics([NewTopic(name, 4)])[name].result(30)
+    outbox.configure_for(log=True, columns={"sent": False})
+    outbox.bridge.call("init")
+    outbox.add(*_KEYS, topic=name)
+    if not is_named_at_the_start:
+        outbox.sql("DELETE FROM outbox")
+    stopped = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert (stopped.code, f"add `{name}: {name}` to topics.map" in stopped.err) == (6, True)
+    outbox.configure_for(log=True, columns={"sent": False}, topics={"map": {name: name}})
+    outbox.drain()
+    assert {record.topic for record in outbox.records()} == {name}
+    assert outbox.consumed() == outbox.written
+
+
 def test_keys_that_no_partitioner_explains_move_only_if_that_is_accepted(on_postgres):
     outbox, producer = on_postgres, on_postgres.producer()
     for key in _KEYS:
