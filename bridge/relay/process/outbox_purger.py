@@ -18,7 +18,8 @@ from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
-from bridge.relay.shard.runtime import Inbox, Runtime, Task
+from bridge.relay.process.purger_thread import QUIET_S, PurgerThread
+from bridge.relay.shard.runtime import Runtime
 
 __all__ = ["JournalProgress", "OutboxPurger", "published_by_all"]
 
@@ -32,11 +33,6 @@ HELD_MS = 2_000.0
 
 URGENT_MS = 1_000.0
 """The pause between two rounds while it is."""
-
-_CLOSE_WAIT_MS = 1_000.0
-"""How long `close` waits for a running purge; the server rolls back the rest."""
-
-QUIET_S = 600.0
 
 
 @runtime_checkable
@@ -80,7 +76,7 @@ def published_by_all(config: Config, journal: str, brokers: Brokers) -> JournalP
     return JournalProgress(slowest, list(ledger.entities.values()))
 
 
-class OutboxPurger:
+class OutboxPurger(PurgerThread):
     """Purges while this process runs shard 0; see :class:`bridge.relay.shard.ports.Purger`.
 
     Args:
@@ -94,39 +90,19 @@ class OutboxPurger:
         published: Callable[[], JournalProgress | None],
         runtime: Runtime,
     ) -> None:
+        super().__init__("bridge-purge", runtime)
         self._open = open_outbox
         self._outbox: Outbox | None = None
         self._published = published
-        self._runtime = runtime
         self._log_limiter = LogRateLimiter(QUIET_S)
-        self._wake: Inbox[tuple[()]] = runtime.inbox()
-        self._task: Task | None = None
-        self._leads = False
-        self._stopping = False
         self._pause_ms = PERIOD_MS
         self._due_ms = 0.0
         self._is_urgent = False
-
-    def lead(self, leads: bool) -> None:
-        changed, self._leads = leads != self._leads, leads
-        if leads and self._task is None:
-            self._task = self._runtime.spawn("bridge-purge", self._run)
-        elif changed:
-            self._wake.put(())
 
     def finish(self) -> None:
         self._leads = True
         self._attempt(self._round)
         self._drop()
-
-    def stop(self) -> None:
-        self._stopping = True
-        self._wake.put(())
-
-    def close(self) -> None:
-        self.stop()
-        if self._task is not None:
-            self._task.join(_CLOSE_WAIT_MS)
 
     def _run(self) -> None:
         self._due_ms = self._runtime.clock_ms() + PERIOD_MS

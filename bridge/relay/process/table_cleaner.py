@@ -11,8 +11,9 @@ from bridge.errors import BridgeError
 from bridge.journals.ports.outbox_table import Listing, OutboxTable
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
-from bridge.relay.process.outbox_purger import QUIET_S, JournalProgress
-from bridge.relay.shard.runtime import Inbox, Runtime, Task
+from bridge.relay.process.outbox_purger import JournalProgress
+from bridge.relay.process.purger_thread import QUIET_S, PurgerThread
+from bridge.relay.shard.runtime import Runtime
 
 __all__ = ["TableCleaner"]
 
@@ -31,10 +32,8 @@ POLL_MS = 1_000.0
 _SCAN_PAUSE = 10
 """Without an index a listing scans the table, so the pause after it is so many times as long."""
 
-_CLOSE_WAIT_MS = 1_000.0
 
-
-class TableCleaner:
+class TableCleaner(PurgerThread):
     """Cleans up while this process runs shard 0; see :class:`bridge.relay.shard.ports.Purger`.
 
     Args:
@@ -48,37 +47,17 @@ class TableCleaner:
         published: Callable[[], JournalProgress | None],
         runtime: Runtime,
     ) -> None:
+        super().__init__("bridge-clean-up", runtime)
         self._open = open_table
         self._published = published
-        self._runtime = runtime
         self._table: OutboxTable | None = None
         self._listing: Listing | None = None
         self._parked: Collection[str] = ()
         self._scan_ms = 0.0
         self._log_limiter = LogRateLimiter(QUIET_S)
-        self._wake: Inbox[tuple[()]] = runtime.inbox()
-        self._task: Task | None = None
-        self._leads = False
-        self._stopping = False
-
-    def lead(self, leads: bool) -> None:
-        changed, self._leads = leads != self._leads, leads
-        if leads and self._task is None:
-            self._task = self._runtime.spawn("bridge-clean-up", self._run)
-        elif changed:
-            self._wake.put(())
 
     def finish(self) -> None:
         """Do nothing: no cursor moves any more, so none would pass a head that is noted now."""
-
-    def stop(self) -> None:
-        self._stopping = True
-        self._wake.put(())
-
-    def close(self) -> None:
-        self.stop()
-        if self._task is not None:
-            self._task.join(_CLOSE_WAIT_MS)
 
     def step(self) -> float:
         """List rows, or delete the listed ones if that is safe; return the pause in ms."""

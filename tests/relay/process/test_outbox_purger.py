@@ -13,6 +13,7 @@ from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.shared.witness import mismatch
 from bridge.relay.process import outbox_purger as module
+from bridge.relay.process import purger_thread
 from bridge.relay.process.outbox_purger import JournalProgress, OutboxPurger
 from bridge.relay.shard.runtime import ThreadRuntime
 from tests.logs.capture import capture_logs
@@ -61,7 +62,7 @@ class _Outbox:
 @pytest.fixture(autouse=True)
 def _often(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PERIOD_MS", 1.0)
-    monkeypatch.setattr(module, "_CLOSE_WAIT_MS", 60_000.0)
+    monkeypatch.setattr(purger_thread, "_CLOSE_WAIT_MS", 60_000.0)
 
 
 def _purger(outbox: _Outbox, published: JournalProgress | None = None) -> OutboxPurger:

@@ -2,7 +2,7 @@
 
 import zlib
 from collections.abc import Callable
-from io import SEEK_CUR, BytesIO
+from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import BinaryIO
@@ -10,6 +10,7 @@ from typing import BinaryIO
 import cramjam
 
 from bridge.errors import UnavailableError
+from bridge.journals.mysql.binlog.forward_body import ForwardBody
 
 __all__ = ["InflatedBody", "unzstd"]
 
@@ -20,7 +21,7 @@ _CHUNK_BYTES = 1_048_576
 _LENGTH_BYTES = 0x07
 
 
-class InflatedBody:
+class InflatedBody(ForwardBody):
     """The compressed rest of a MariaDB event, as a `Body` that is inflated as it is parsed.
 
     Args:
@@ -32,30 +33,13 @@ class InflatedBody:
     """
 
     def __init__(self, read: Callable[[int], bytes], size: int) -> None:
+        super().__init__()
         width = read(1)[0] & _LENGTH_BYTES
         self.end = int.from_bytes(read(width), "big")
         self._read = read
         self._left = size - 1 - width
         self._inflater = zlib.decompressobj()
         self._chunk = BytesIO()
-        self._position = 0
-
-    def read(self, size: int, /) -> bytes:
-        parts = []
-        while size and (part := self._part(size)):
-            parts.append(part)
-            size -= len(part)
-        return b"".join(parts)
-
-    def seek(self, size: int, whence: int, /) -> int:
-        if whence != SEEK_CUR:
-            raise ValueError("a compressed event can only be read forwards")
-        while size and (part := self._part(size)):
-            size -= len(part)
-        return self._position
-
-    def tell(self) -> int:
-        return self._position
 
     def _part(self, most: int) -> bytes:
         while not (part := self._chunk.read(most)) and not self._inflater.eof:
@@ -67,7 +51,6 @@ class InflatedBody:
             if not data and not inflated:
                 raise zlib.error("the compressed data is incomplete")
             self._chunk = BytesIO(inflated)
-        self._position += len(part)
         return part
 
 

@@ -6,12 +6,13 @@ PyMySQL would assemble each event in memory, even a 1 GB row of another table.
 import struct
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
-from io import SEEK_CUR, BytesIO
+from io import BytesIO
 from typing import BinaryIO, Protocol
 
 from pymysql.err import OperationalError, raise_mysql_exception
 
 from bridge.journals.mysql.binlog.compression import unzstd
+from bridge.journals.mysql.binlog.forward_body import ForwardBody
 
 __all__ = ["BinlogEvent", "BinlogEventReader", "Body", "packed_integer"]
 
@@ -154,34 +155,17 @@ def _decompressed(event: BinlogEvent) -> BinaryIO | None:
         return None
 
 
-class _LargePacket:
+class _LargePacket(ForwardBody):
     """A `Body` that is read from the connection as it is parsed."""
 
     def __init__(self, receive: Callable[[int], bytes], frame_size: int) -> None:
+        super().__init__()
         self._receive = receive
         self._left = frame_size
         self._is_last = frame_size < _FULL_FRAME
-        self._position = 0
-
-    def read(self, size: int, /) -> bytes:
-        parts = []
-        while size and (part := self._part(size)):
-            parts.append(part)
-            size -= len(part)
-        return b"".join(parts)
-
-    def seek(self, size: int, whence: int, /) -> int:
-        if whence != SEEK_CUR:
-            raise ValueError("a connection can only be read forwards")
-        while size and (part := self._part(min(size, WHOLE_BYTES))):
-            size -= len(part)
-        return self._position
-
-    def tell(self) -> int:
-        return self._position
 
     def finish(self) -> None:
-        while self._part(WHOLE_BYTES):
+        while self.read(WHOLE_BYTES):
             pass
 
     def _part(self, most: int) -> bytes:
@@ -190,7 +174,6 @@ class _LargePacket:
             self._is_last = self._left < _FULL_FRAME
         part = self._receive(min(most, self._left))
         self._left -= len(part)
-        self._position += len(part)
         return part
 
 
