@@ -9,6 +9,7 @@ from io import SEEK_CUR
 from bridge.core.model.gtids import Gtid, SourceGtid
 from bridge.journals.mysql.binlog.compression import InflatedBody
 from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowDecoder, UnreadableError
+from bridge.journals.mysql.binlog.side_effects import SideEffect
 from bridge.journals.mysql.binlog.statements import (
     CUT_OFF,
     may_drop_triggers,
@@ -16,7 +17,6 @@ from bridge.journals.mysql.binlog.statements import (
     rollback_target,
     savepoint,
     unlogged_change,
-    writes,
 )
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent
 
@@ -84,12 +84,12 @@ class InsertEntry:
     """Rows of the journal, or the reason why the log does not show them.
 
     Attributes:
-        if_dropped: the reason for a statement that is harmless only by today's triggers.
+        effect: of a statement in text form; it decides whether `unreadable` applies.
     """
 
     rows: list[LoggedRow]
     unreadable: UnreadableError | None = None
-    if_dropped: UnreadableError | None = None
+    effect: SideEffect | None = None
 
 
 @dataclass(slots=True)
@@ -139,7 +139,7 @@ class Interpreter:
         self,
         table: tuple[str, str],
         decoder: RowDecoder | None = None,
-        side_effect: Callable[[str, str], str | None] | None = None,
+        side_effect: Callable[[str, str], SideEffect | None] | None = None,
     ) -> None:
         self.display_name = ".".join(table)
         self._decoder = decoder
@@ -218,15 +218,11 @@ class Interpreter:
             return SavepointEntry(name)
         if name := rollback_target(text):
             return RollbackEntry(name)
-        how = self._side_effect(text, schema) if self._side_effect else None
+        effect = self._side_effect(text, schema) if self._side_effect else None
         # Each statement is an entry, so that their indexes do not depend on the catalog.
-        verb = text.split(maxsplit=1)[0]
-        if how is not None:
-            return InsertEntry([], self._as_text(verb, how))
-        if not writes(text, schema, self._table[0]):
+        if effect is None:
             return InsertEntry([])
-        dropped = self._as_text(verb, "its table's triggers may have been dropped since")
-        return InsertEntry([], if_dropped=dropped)
+        return InsertEntry([], self._as_text(text.split(maxsplit=1)[0], effect.how), effect)
 
     def _control(self, text: str) -> EndEntry | None:
         """Interpret BEGIN or an XA statement; the server prints an XA id the same way in each."""

@@ -4,49 +4,89 @@ The log does not show what its triggers and stored functions did, so the catalog
 """
 
 import re
+from typing import NamedTuple
 
-from bridge.journals.mysql.binlog.statements import plain_target, target_of, writes
+from bridge.journals.mysql.binlog.statements import (
+    is_definition,
+    is_delete,
+    plain_target,
+    target_of,
+    writes,
+)
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 
-__all__ = ["side_effect"]
+__all__ = ["SideEffect", "side_effect"]
 
 _GRANT = re.compile(r"(GRANT|REVOKE) ([^`]+?) ON (\S+) (?:TO|FROM) ")
 _SEES_TRIGGERS = {"TRIGGER", "ALL PRIVILEGES"}
+_SYSTEM_DATABASE = "mysql"
+"""The server refuses triggers on its tables, where managed services write their heartbeats."""
+
+
+class SideEffect(NamedTuple):
+    """How a statement may have inserted into the journal.
+
+    Attributes:
+        stops: the relay must not pass it; otherwise it warns.
+        if_dropped: it is harmless unless a later statement has dropped a trigger.
+    """
+
+    how: str
+    stops: bool
+    if_dropped: bool = False
 
 
 def side_effect(
     session: MysqlSession, journal: tuple[str, str], statement: str, schema: str
-) -> str | None:
+) -> SideEffect | None:
     """Return how a statement may have inserted into the journal; None if it cannot have.
 
-    A write to the journal's database must be proven harmless. A DELETE, or a write to another
-    database, counts only if a trigger of its table names the journal.
+    A write to the journal's database stops the relay unless it is proven harmless. A DELETE, or a
+    write to another database, does so only if a trigger of its table names the journal: on a shared
+    server, the relay's user can rarely prove anything about those.
 
     Args:
         journal: database and name, as the server stores them.
         schema: the database of the statement's session.
     """
-    target = target_of(statement, schema)
-    if not writes(statement, schema, journal[0]):
-        names_it = re.compile(rf"(?<![\w$]){re.escape(journal[1])}(?![\w$])", re.IGNORECASE)
-        if target and target != journal and any(map(names_it.search, _triggers(session, target))):
-            return f"a trigger of table {target[1]} names the journal"
+    target, stops = target_of(statement, schema), writes(statement, schema, journal[0])
+    if stops and target is not None and target[1].lower() == journal[1].lower():
+        return SideEffect("it writes to the journal", stops)
+    if is_definition(statement) or target == journal:  # no trigger may change its statement's table
         return None
-    if target is not None and target[1].lower() == journal[1].lower():
-        return "it writes to the journal"
+    bodies = _triggers(session, target, statement) if target else []
+    if target and any(_names(body, journal, target[0]) for body in bodies):
+        return SideEffect(f"a trigger of table {target[1]} names the journal", stops=True)
     if target is None or plain_target(statement, schema) is None:
-        return "it may call a stored function"
-    if not _sees_triggers(session, target):
-        return f"without the privilege TRIGGER on {target[1]}, its triggers cannot be ruled out"
-    if not session.value(load("binlog", "is_base_table"), _named(target)):
-        return f"{target[1]} is a view, or no longer exists"
-    return f"table {target[1]} has a trigger" if _triggers(session, target) else None
+        return SideEffect("it may call a stored function", stops)
+    if target[0] == _SYSTEM_DATABASE:
+        return None
+    name = target[1] if target[0] == journal[0] else ".".join(target)
+    if how := f"table {name} has a trigger" if bodies else _hidden_triggers(session, target, name):
+        return SideEffect(how, stops)
+    return SideEffect(f"the triggers of {name} may have been dropped since", stops, if_dropped=True)
 
 
-def _triggers(session: MysqlSession, table: tuple[str, str]) -> list[str]:
+def _hidden_triggers(session: MysqlSession, table: tuple[str, str], name: str) -> str | None:
+    """Return why the catalog may omit a trigger that a write to this table fires."""
+    if not _sees_triggers(session, table):
+        return f"without the privilege TRIGGER on {name}, its triggers cannot be ruled out"
+    if not session.value(load("binlog", "is_base_table"), _named(table)):
+        return f"{name} is a view, or no longer exists"
+    return None
+
+
+def _triggers(session: MysqlSession, table: tuple[str, str], statement: str) -> list[str]:
+    """Return the bodies of the visible triggers that a statement may fire."""
     found = session.rows(load("binlog", "trigger_bodies"), _named(table))
-    return [body or "" for (body,) in found]
+    return [body or "" for body, event in found if event == "DELETE" or not is_delete(statement)]
+
+
+def _names(body: str, journal: tuple[str, str], database: str) -> bool:
+    """Return whether a trigger names the journal; one in another database must qualify it."""
+    names = journal[1:] if database == journal[0] else journal
+    return all(re.search(rf"(?i)(?<![\w$]){re.escape(name)}(?![\w$])", body) for name in names)
 
 
 def _sees_triggers(session: MysqlSession, table: tuple[str, str]) -> bool:

@@ -5,6 +5,8 @@ from collections.abc import Iterator
 
 __all__ = [
     "CUT_OFF",
+    "is_definition",
+    "is_delete",
     "may_drop_triggers",
     "plain_target",
     "renamed_columns",
@@ -37,6 +39,8 @@ _TARGET = re.compile(
 _DELETED = re.compile(
     _BLANK + rf"DELETE\s+(?:(?:LOW_PRIORITY|QUICK|IGNORE)\s+)*FROM\s+{_TABLE}", _FLAGS
 )
+_MORE_TABLES = re.compile(r"\A\s*[,.]|\bUSING\b", _FLAGS)  # of a DELETE
+_DEFINES = re.compile(_BLANK + r"(?:CREATE|ALTER|DROP|RENAME|TRUNCATE)\b", _FLAGS)
 _ONE_TABLE = re.compile(rf"\s+(?:(?:AS\s+)?{_NAME}\s+)?SET\b", _FLAGS)
 _QUOTED = re.compile(r"""(`[^`]*`|"[^"]*"|/\*M?!)|'[^']*'|/\*.*?\*/|(?:--\s|#)[^\n]*""", _FLAGS)
 _INDIRECT = re.compile(r"SELECT\b|\bTABLE\b|/\*|--|#", _FLAGS)
@@ -95,7 +99,8 @@ def target_of(statement: str, schema: str) -> tuple[str, str] | None:
 
 def plain_target(statement: str, schema: str) -> tuple[str, str] | None:
     """Return a statement's table if it certainly uses no other table and no stored function."""
-    if (target := _TARGET.match(statement)) is None or statement.endswith(CUT_OFF):
+    target = _TARGET.match(statement) or _DELETED.match(statement)
+    if target is None or statement.endswith(CUT_OFF):
         return None
     rest = statement[target.end() :]
     if "\\'" not in rest and '\\"' not in rest:  # else `sql_mode` decides where a string ends
@@ -103,8 +108,20 @@ def plain_target(statement: str, schema: str) -> tuple[str, str] | None:
     is_update = re.match(_BLANK + "UPDATE", statement, _FLAGS)
     if _INDIRECT.search(rest) or (is_update and not _ONE_TABLE.match(rest)):
         return None
+    if target.re is _DELETED and _MORE_TABLES.search(rest):
+        return None
     calls = _CALL.findall(_QUALIFIER.sub(".", rest))
     return _qualified(target[1], schema) if all(map(_BUILT_IN.fullmatch, calls)) else None
+
+
+def is_definition(statement: str) -> bool:
+    """Return whether a statement is DDL, which fires no trigger."""
+    return _DEFINES.match(statement) is not None
+
+
+def is_delete(statement: str) -> bool:
+    """Return whether a statement only deletes from its `target_of`."""
+    return _DELETED.match(statement) is not None
 
 
 def may_drop_triggers(statement: str) -> bool:

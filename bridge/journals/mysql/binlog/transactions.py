@@ -33,8 +33,12 @@ from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowValues, 
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.shared.page_builder import MANY_ROWS, Content, take_columns, take_page
 from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.logs import get_logger
+from bridge.logs.repeats import LogRateLimiter
 
 __all__ = ["Log", "Step", "Transactions"]
+
+_log = get_logger("bridge.journals")
 
 Step = tuple[JournalRow | CommittedRow | None, int, GtidState, int]
 """A row, or None at the end of a transaction; its size in bytes; and the fields of the
@@ -45,6 +49,12 @@ _PAYLOAD, _SIZE = 2, 3
 _ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
 _LOOK_BACK = (100, 10_000, 1_000_000)
 """Transactions before an XA COMMIT that are searched for its rows, before the whole log is."""
+
+_QUIET_S = 600.0
+_VERIFY = (
+    "if it has inserted events, they are not published: `bridge verify` finds their rows. Make its "
+    "session use binlog_format = ROW, or grant the relay TRIGGER on its table"
+)
 
 
 class Log(Protocol):
@@ -103,6 +113,7 @@ class Transactions:
         self._make = make
         self._limits = limits
         self._skipped = skipped
+        self._log_limiter = LogRateLimiter(_QUIET_S)
         self._stream: BinlogStream | None = None
         self._second: BinlogStream | None = None  # reads another part of the log meanwhile
         self._decoding = GtidState()  # the GTIDs before the rows that are being decoded
@@ -266,12 +277,15 @@ class Transactions:
         for at, entry in enumerate(inserts):
             if undone.ranges and at in undone:
                 continue
-            if entry.unreadable is not None:
-                self._skipped.skip(entry.unreadable, after)
-            elif entry.if_dropped is not None and self._drops_follow(after):
-                self._skipped.skip(entry.if_dropped, after)
-            else:
+            error, effect = entry.unreadable, entry.effect
+            if error is None or (effect and effect.if_dropped and not self._drops_follow(after)):
                 yield entry.rows
+            elif effect is None or effect.stops:
+                self._skipped.skip(error, after)
+            elif self._log_limiter.due(effect.how):
+                _log.warning(
+                    "events_possibly_missed", what=error.what, gtids=str(after), hint=_VERIFY
+                )
 
     def _drops_follow(self, after: GtidState) -> bool:
         """Return whether the log after these GTIDs has a statement that may drop triggers."""

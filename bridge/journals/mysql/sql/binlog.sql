@@ -134,5 +134,5 @@ SELECT EXISTS (SELECT 1 FROM information_schema.tables
                WHERE table_schema = %(database)s AND table_name = %(table)s AND table_type <> 'VIEW')
 
 -- name: trigger_bodies
-SELECT action_statement FROM information_schema.triggers
+SELECT action_statement, event_manipulation FROM information_schema.triggers
 WHERE event_object_schema = %(database)s AND event_object_table = %(table)s

@@ -12,6 +12,7 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.layouts import LAYOUTS
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading, keys
 from tests.journals.mysql.subject import Client, MysqlSubject
+from tests.logs.capture import capture_logs
 from tests.services.mysql import database_of
 
 pytestmark = pytest.mark.extended
@@ -151,6 +152,62 @@ def test_a_statement_whose_trigger_was_dropped_since_stops_the_reader(journal):
     _run(journal, _AS_TEXT, "INSERT INTO others VALUES (1)", "DROP TRIGGER t")
     with pytest.raises(OperatorError, match="may have been dropped since"):
         reading.poll()
+
+
+def _doubts(reading):
+    """Read to the end of the log; return the new keys, and the reasons of the warnings."""
+    with capture_logs() as logs:
+        found = keys(reading.poll())
+    missed = (line["what"] for line in logs if line["event"] == "events_possibly_missed")
+    return found, [what.rpartition(", and ")[2] for what in missed]
+
+
+def test_a_statement_whose_triggers_the_relay_cannot_see_is_reported(journal, logging_mysql):
+    user = database_of(journal.url)
+    far, hidden = f"{user}_far.t", _insert("hidden", 1).replace("events", f"{user}.events")
+    logging_mysql.run("CREATE USER %s", user)
+    try:
+        _run(
+            journal,
+            f"CREATE DATABASE {user}_far",
+            f"CREATE TABLE {far} (id INT)",
+            f"CREATE TRIGGER {far} AFTER INSERT ON {far} FOR EACH ROW {hidden}",
+            "CREATE TABLE others AS SELECT 1 AS id",
+            f"CREATE TRIGGER t AFTER DELETE ON others FOR EACH ROW {_insert('hidden', 2)}",
+        )
+        journal.installer().install(user)
+        root, journal.url = journal.url, journal.url.replace("root@", f"{user}@")
+        reading = Reading(journal)
+        reading.poll()
+        journal.url = root
+        _run(journal, _AS_TEXT, f"INSERT INTO {far} VALUES (1)", *["DELETE FROM others"] * 2)
+        journal.commit(("p", 1))
+        why = "without the privilege TRIGGER on {}, its triggers cannot be ruled out"
+        assert _doubts(reading) == ([("p", 1)], [why.format(far), why.format("others")])
+    finally:
+        logging_mysql.run("DROP USER %s", user)
+        logging_mysql.run(f"DROP DATABASE IF EXISTS {user}_far")
+
+
+def test_a_delete_is_reported_unless_it_is_proven_harmless(journal):
+    _run(
+        journal,
+        *(f"CREATE TABLE {name} AS SELECT 1 AS id" for name in ("plain", "calls", "dropped")),
+        f"CREATE PROCEDURE store(n INT) {_insert('hidden', 'n')}",
+        f"CREATE TRIGGER unfired AFTER INSERT ON plain FOR EACH ROW {_insert('p', 1)}",
+        "CREATE TRIGGER a AFTER DELETE ON calls FOR EACH ROW CALL store(1)",
+        "CREATE TRIGGER b AFTER DELETE ON dropped FOR EACH ROW CALL store(2)",
+    )
+    reading = Reading(journal)
+    reading.poll()
+    harmless = "DELETE FROM plain", "DELETE FROM events", "DELETE FROM mysql.func WHERE name = ''"
+    _run(journal, _AS_TEXT, *harmless, "CREATE TEMPORARY TABLE scratch (id INT)")
+    assert _doubts(reading) == ([], [])
+    _run(journal, _AS_TEXT, "DELETE FROM calls", "DELETE FROM dropped", "DROP TRIGGER b")
+    assert _doubts(reading) == (
+        [],
+        ["table calls has a trigger", "the triggers of dropped may have been dropped since"],
+    )
 
 
 def test_deleted_events_after_an_unreadable_entry_stay_readable(journal):

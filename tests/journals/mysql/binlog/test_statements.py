@@ -90,6 +90,11 @@ def test_changes_after_which_rows_are_missing_in_the_log(statement: str, why: st
         ("UPDATE t JOIN u ON t.a = u.a SET u.a = 1", False),
         ("INSERT INTO t VALUES (1)" + CUT_OFF, False),
         ("SELECT store(1)", False),
+        ("DELETE FROM t WHERE id IN (1, 2)", True),
+        ("DELETE FROM t WHERE id = store(1)", False),
+        ("DELETE FROM t, u USING t JOIN u", False),
+        ("DELETE FROM t USING u AS t", False),
+        ("DELETE t FROM t JOIN u", False),
     ],
 )
 def test_statements_that_use_only_their_table(statement: str, is_plain: bool) -> None:
