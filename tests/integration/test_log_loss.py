@@ -1,5 +1,6 @@
 """`reanchor` and `uninstall` give up no event that only a log has held, unless a flag says so."""
 
+import json
 import uuid
 
 import pytest
@@ -157,6 +158,45 @@ def test_an_unreadable_entry_costs_no_later_event(outbox):
     outbox.bridge.call(*_REANCHOR, "--drop-events")
     assert outbox.values() == {"a": [1, 2, 3, 4]}
     assert outbox.verified() == {"compacted": 2, "compared": 2}
+
+
+def _marked(outbox):
+    return [
+        (json.loads(record.value)["n"], "bridge_late" in dict(record.headers))
+        for record in outbox.records()
+    ]
+
+
+@_ON_BINLOG
+def test_events_between_unreadable_entries_are_late_even_if_they_are_parked(outbox):
+    outbox.configure({"relay": {"max_metadata_bytes": 2_000}})
+    outbox.sql("ALTER TABLE outbox MODIFY type text")
+    outbox.bridge.call("init")
+    insert = "INSERT INTO outbox VALUES (:n, 'order', 'a', :type, JSON_OBJECT('n', :n))"
+    for n, form in enumerate(["STATEMENT", "ROW", "ROW", "STATEMENT", "ROW"], start=1):
+        outbox.sql(f"SET binlog_format = {form}", insert, n=n, type="x" * (3_000 if n == 3 else 1))
+    _stops(outbox)
+    outbox.bridge.call("init")
+    assert "which get bridge_late" in outbox.bridge.call(*_REANCHOR, "--drop-events")
+    outbox.configure()
+    outbox.bridge.call("dlq", "replay", "--all")
+    outbox.drain()
+    assert _marked(outbox) == [(1, False), (4, False), (2, True), (3, True), (5, False)]
+
+
+@_ON_BINLOG
+def test_only_overtaken_sequence_numbers_are_late_between_unreadable_entries(outbox):
+    _event_store(outbox)
+    insert = "INSERT INTO events VALUES (:key, :n, JSON_OBJECT('n', :n), 'order', 1800000000000)"
+    outbox.sql("SET binlog_format = STATEMENT", insert, key="a", n=1)
+    outbox.sql(insert, key="a", n=2)
+    outbox.sql(insert, key="b", n=7)
+    outbox.sql("SET binlog_format = STATEMENT", insert, key="a", n=3)
+    outbox.sql("DELETE FROM events WHERE persistence_id = 'b'")
+    _stops(outbox)
+    outbox.bridge.call("init")
+    outbox.bridge.call(*_REANCHOR, "--drop-events")
+    assert _marked(outbox) == [(1, False), (3, False), (2, True), (7, False)]
 
 
 @_ON_BINLOG

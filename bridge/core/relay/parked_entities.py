@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Generic, Protocol, TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
+from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity, ParkingChange, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
@@ -134,6 +135,9 @@ class ParkedEntities(Generic[R]):
             pid, ((number, number),), order_from, "", page.read_at_ms, type_
         ).because(*reason)
         entity = entity.with_number(number)
+        if last_number(page.window) and (pid, number) in page.late:
+            # The relay has numbered it as it was read, so no number shows that it was overtaken.
+            entity = replace(entity, order_from=max(entity.order_from, number + 1))
         if number < (known.first if known else number):
             entity = entity.because(*reason)
         absorbed = sorted(self.keys.get(pid, set()) - {pid}) if type_ is None else ()

@@ -11,10 +11,21 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.shared.log_gap import LOG_GAP_KEY, warn_of_gap
 
-__all__ = ["SKIPPED", "Gap", "SkippedEntries", "record_gap", "recorded_gap"]
+__all__ = [
+    "LAST_SKIPPED",
+    "SKIPPED",
+    "Gap",
+    "SkippedEntries",
+    "last_skipped",
+    "record_gap",
+    "recorded_gap",
+]
 
 SKIPPED = "binlog_skipped"
 """Key of the GTID set that `bridge init` has read; within it, readers skip unreadable entries."""
+
+LAST_SKIPPED = "binlog_last_skipped"
+"""Key of the GTID set that ends with the last such entry; empty if there is none."""
 
 
 class Gap(NamedTuple):
@@ -22,6 +33,11 @@ class Gap(NamedTuple):
 
     why: str
     until: GtidState | None
+
+
+def last_skipped(session: MysqlSession, reader: tuple[str, str]) -> GtidState:
+    """Return the GTIDs up to the last unreadable entry whose rows are in the backfill."""
+    return GtidState.parse(read_state(session, *reader).get(LAST_SKIPPED, ""))
 
 
 def recorded_gap(session: MysqlSession, reader: tuple[str, str]) -> Gap | None:
@@ -74,7 +90,8 @@ class SkippedEntries:
         """
         reader = app, journal = table.reader or ("", "")
         skipped = json.dumps([str(self.until), sorted(table.layout.names)])
-        write_state(session, reader, {SKIPPED: skipped})
+        last = str(self._last[0]) if self._last else ""
+        write_state(session, reader, {SKIPPED: skipped, LAST_SKIPPED: last})
         if self._last is None:
             return
         until, what = self._last
@@ -82,7 +99,7 @@ class SkippedEntries:
         if self._count > 1:
             why = (
                 f"of {self._count} unreadable entries, whose remaining rows are published ahead of "
-                f"the events between them (the last: {what})"
+                f"the events between them, which get bridge_late (the last: {what})"
             )
         record_gap(session, reader, Gap(why, until))
         session.rows(load("state", "forget_witnesses"), {"app": app, "journal": journal})

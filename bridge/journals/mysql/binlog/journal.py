@@ -19,6 +19,7 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.binlog.gaps import last_skipped
 from bridge.journals.mysql.binlog.gtid_range import GoneError, end_after
 from bridge.journals.mysql.binlog.numbered_start import (
     numbering_of,
@@ -26,6 +27,7 @@ from bridge.journals.mysql.binlog.numbered_start import (
     require_numbering,
 )
 from bridge.journals.mysql.binlog.originals import BinlogOriginals, logged_originals
+from bridge.journals.mysql.binlog.overtaken import overtaken
 from bridge.journals.mysql.binlog.reader import LogReader, open_log
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
 from bridge.journals.mysql.binlog.rows import UnreadableError
@@ -68,6 +70,7 @@ class _Open:
     log: LogReader
     began: GtidState
     numbering: Numbering | None
+    last_skipped: GtidState
 
 
 def _log_start(live: _Open) -> BinlogPosition:
@@ -196,7 +199,8 @@ class BinlogJournal:
         sql = reading_statements(session, self._table, self._limits)
         rows = RowFetcher(session, self._table.row_maker, sql)
         log = open_log(session, self._url, self._table, self._limits, silence=self._silence)
-        return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), log, began, numbering)
+        backfill, skipped = MysqlBackfill(session, sql, rows), last_skipped(session, self._reader)
+        return _Open(session, sql, rows, backfill, log, began, numbering, skipped)
 
     def _first_position(self, live: _Open) -> Position:
         if live.numbering is not None:  # it decides what the backfill holds
@@ -267,9 +271,10 @@ class BinlogJournal:
             self._query_silence.caught_up()
         self._watch_settings(live.session)
         page = Page(rows, position, end, drained=reached, log=str(until if end.rows else end.taken))
-        if not self._table.numbers_events:
-            return page
-        return replace(numbered(page), originals=partial(logged_originals, live.log.last_rows))
+        if self._table.numbers_events:
+            page = replace(numbered(page), originals=partial(logged_originals, live.log.last_rows))
+        late = overtaken(live.session, self._table, page, live.last_skipped)
+        return replace(page, late=late) if late else page
 
     def _require_same_transaction(self, live: _Open, cursor: Cursor) -> None:
         """Refuse a new primary whose log may continue with another transaction than the old one's.

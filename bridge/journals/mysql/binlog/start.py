@@ -13,7 +13,7 @@ from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.mysql.binlog.deleted_events import DeletedEvents
-from bridge.journals.mysql.binlog.gaps import SKIPPED, Gap, SkippedEntries, record_gap
+from bridge.journals.mysql.binlog.gaps import LAST_SKIPPED, SKIPPED, Gap, SkippedEntries, record_gap
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now, oldest_retained
 from bridge.journals.mysql.binlog.reader import open_log, pending_rows
 from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT, require_same_log
@@ -208,7 +208,7 @@ def require_same_start(
 def forget(session: MysqlSession, reader: tuple[str, str]) -> None:
     """Delete the start position, its backfill keys and the recorded log event."""
     named = _named(reader)
-    for key in (BEGAN, ABANDONED, STOPPED_AT, SKIPPED, NOTED_EVENT, NUMBERING_KEY):
+    for key in (BEGAN, ABANDONED, STOPPED_AT, SKIPPED, LAST_SKIPPED, NOTED_EVENT, NUMBERING_KEY):
         session.rows(load("state", "forget"), {**named, "key": key})
     forget_keys(session, reader)
 

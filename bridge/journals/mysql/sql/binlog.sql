@@ -116,6 +116,10 @@ WHERE app = %(app)s AND journal = %(journal)s AND persistence_id IN %(keys)s
 -- name: has_before
 SELECT EXISTS (SELECT 1 FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s)
 
+-- name: highest_before
+SELECT persistence_id, MAX(sequence_nr) FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id IN %(ids)s GROUP BY persistence_id
+
 -- name: remove_before_events
 DELETE FROM bridge_before
 WHERE app = %(app)s AND journal = %(journal)s AND (persistence_id, sequence_nr) IN %(keys)s
