@@ -8,6 +8,7 @@ from sqlalchemy import make_url, text
 from bridge.config import load_config
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.client.brokers import brokers_of
+from bridge.relay.process import table_cleaner
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.process.table_cleaner import TableCleaner
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -90,6 +91,63 @@ def test_a_row_that_the_trigger_has_not_copied_stays(outbox):
     with _table(outbox) as table:
         assert table.delete(table.old_rows((), 10).rows, ()) == 1
     assert outbox.keys_in_table() == ["changed"]
+
+
+def _bypass_the_log(outbox, key):
+    insert = f"INSERT INTO {{}} (topic, message_key, body) VALUES ('{outbox.topic}', '{key}', '')"
+    if outbox.is_postgres:
+        outbox.sql("ALTER TABLE part SET UNLOGGED")
+        outbox.sql(insert.format("part"))
+        outbox.sql("ALTER TABLE part SET LOGGED")
+    else:
+        outbox.sql("SET sql_log_bin = 0", insert.format("outbox"))
+
+
+def _before(outbox):
+    """Return the name of `bridge_before`, and that of its column for a receipt's hour."""
+    if not outbox.is_postgres:
+        return "bridge_before", "sequence_nr"
+    [(home,)] = outbox.sql("SELECT schemaname FROM pg_tables WHERE tablename = 'bridge_before'")
+    return f"{home}.bridge_before", "first_nr"
+
+
+def test_a_row_that_has_bypassed_the_log_stays_and_is_reported(outbox, monkeypatch):
+    if outbox.is_postgres:
+        outbox.sql(
+            "ALTER TABLE outbox RENAME TO part",
+            "CREATE TABLE outbox (LIKE part INCLUDING ALL) PARTITION BY RANGE (id)",
+            "ALTER TABLE outbox ATTACH PARTITION part DEFAULT",
+        )
+    outbox.add("backfill")
+    outbox.configure_for(log=True, delete_after_ms=0)
+    outbox.bridge.call("init")
+    _bypass_the_log(outbox, "bypassed")
+    outbox.add("logged", "changed", "deleted by its writer")
+    outbox.sql("UPDATE outbox SET body = 'later' WHERE message_key = 'changed'")
+    outbox.sql("DELETE FROM outbox WHERE message_key = 'deleted by its writer'")
+    before, hour = _before(outbox)
+    receipts = f"SELECT count(*) FROM {before} WHERE {hour} < 0"
+
+    def clean(cleaner):
+        cleaner.step()
+        outbox.drain()
+        cleaner.step()
+        return outbox.keys_in_table()
+
+    with _table(outbox) as table, capture_logs() as logs:
+        cleaner = _cleaner(outbox, table)
+        assert clean(cleaner) == ["bypassed", "changed"]
+        monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 1)
+        outbox.add("after the kept rows")
+        outbox.drain()
+        assert outbox.sql(receipts) == [(3,)]
+        assert table.orphans(10) == []
+        outbox.sql(f"UPDATE {before} SET {hour} = {hour} + 3 WHERE {hour} < 0")
+        cleaner._orphans_due_ms = 0
+        assert clean(cleaner) == ["bypassed", "changed"]
+    assert outbox.sql(receipts) == [(0,)]
+    [report] = [line for line in logs if line["log_level"] == "warning"]
+    assert (report["event"], sorted(report["first"])) == ("unread_rows_kept", ["2", "4"])
 
 
 def test_nothing_is_deleted_in_a_database_that_is_not_the_cursors(outbox):

@@ -179,7 +179,7 @@ def test_events_between_unreadable_entries_are_late_even_if_they_are_parked(outb
     outbox.bridge.call("init")
     assert "which get bridge_late" in outbox.bridge.call(*_REANCHOR, "--drop-events")
     outbox.configure()
-    outbox.bridge.call("dlq", "replay", "--all")
+    outbox.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")
     outbox.drain()
     assert _marked(outbox) == [(1, False), (4, False), (2, True), (3, True), (5, False)]
 

@@ -1,6 +1,9 @@
 """The port for a poller's work on the application's outbox table: marking rows, and deleting them.
 
 This is not `bridge.journals.ports.outbox`, which purges bridge's own copies.
+
+A row may have bypassed the log. So a log's reader stores a receipt, which is a row's digest, in
+`bridge_before` before it returns the row's event.
 """
 
 from collections.abc import Collection, Sequence
@@ -9,7 +12,7 @@ from typing import Any, NamedTuple, Protocol
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import Position
 
-__all__ = ["MARKS_KEY", "Listing", "Marks", "OutboxTable"]
+__all__ = ["MARKS_KEY", "Confirmation", "Listing", "Marks", "OutboxTable"]
 
 MARKS_KEY = "sent_marks"
 """The key in `bridge_state` of the marks that `bridge init` found."""
@@ -41,6 +44,20 @@ class Listing(NamedTuple):
     head: Position
 
 
+class Confirmation(NamedTuple):
+    """Listed rows, by whether the relay has read them.
+
+    Attributes:
+        rows: those that it has read, or that are marked as sent.
+        keys: their digests; none without a log.
+        unread: the event ids of the others.
+    """
+
+    rows: Sequence[Sequence[Any]]
+    keys: Sequence[str] = ()
+    unread: Sequence[str] = ()
+
+
 class OutboxTable(Protocol):
     """Used by one thread at a time; the first call connects.
 
@@ -61,11 +78,28 @@ class OutboxTable(Protocol):
     def has_had_cursor(self) -> bool:
         """Return whether a relay has committed a cursor for this installation."""
 
-    def old_rows(self, parked: Collection[str], limit: int) -> Listing:
+    def old_rows(self, parked: Collection[str], limit: int, *, only_read: bool = False) -> Listing:
         """List rows that are old enough to be deleted, except those of the parked entities.
 
         A row that a trigger should have copied is listed only if it was, or is marked as sent.
+
+        Args:
+            only_read: apply the same rule to the log, which costs a lookup for each row.
         """
+
+    def confirm(
+        self, rows: Sequence[Sequence[Any]], parked: Collection[str], last_number: int
+    ) -> Confirmation:
+        """Check the listed rows that `old_rows` would still list.
+
+        A row was read if it has a receipt, or a number up to `last_number` in the backfill.
+        """
+
+    def orphans(self, limit: int) -> Sequence[str]:
+        """Return the digests of old receipts that no row has; this may scan the table."""
+
+    def delete_receipts(self, keys: Sequence[str]) -> None:
+        """Delete the receipts with these digests."""
 
     def delete(self, rows: Sequence[Sequence[Any]], parked: Collection[str]) -> int:
         """Delete the listed rows that `old_rows` would still list, in one transaction.

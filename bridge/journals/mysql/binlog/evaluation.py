@@ -19,6 +19,7 @@ from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.values import Value, Withheld
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions
+from bridge.journals.mysql.db.outbox_table import add_receipts
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.session import MysqlSession, TooDeepError
 from bridge.journals.mysql.db.statements import load
@@ -48,13 +49,21 @@ class RowEvaluator:
 
     Args:
         as_keys: give each event its `RowExpressions.listed_key` as the persistence id.
+        receipts: record the rows as read, if the table has a clean-up.
     """
 
     def __init__(
-        self, session: MysqlSession, table: MysqlTable, limits: PageLimits, *, as_keys: bool = False
+        self,
+        session: MysqlSession,
+        table: MysqlTable,
+        limits: PageLimits,
+        *,
+        as_keys: bool = False,
+        receipts: bool = True,
     ) -> None:
         self._session = session
-        self._display_name = table.table
+        self._table = table
+        self._adds_receipts = receipts and table.delete_after_ms is not None
         self._layout = layout = table.layout
         self._make = table.row_maker
         self._limits = limits
@@ -75,9 +84,13 @@ class RowEvaluator:
         Raises:
             OperatorError: a row's values do not fit in a statement.
         """
-        return [event for block in _blocks(rows) for event in self._events(block)]
+        found = [pair for block in _blocks(rows) for pair in self._events(block)]
+        if found and self._adds_receipts:
+            add_receipts(self._session, self._table, [key for _, key in found])
+        return [event for event, _ in found]
 
-    def _events(self, rows: Sequence[CommittedRow]) -> Iterator[JournalRow]:
+    def _events(self, rows: Sequence[CommittedRow]) -> Iterator[tuple[JournalRow, str]]:
+        """Yield each event with the digest for its receipt, if it gets one."""
         logged = rows[0].logged.columns
         names = [column.name.lower() for column in logged]
         kinds = {name: self._kind(column) for name, column in zip(names, logged, strict=True)}
@@ -95,7 +108,7 @@ class RowEvaluator:
             for row in rows
         ]
         for row, found in zip(rows, self._select(sent, kinds, is_copied=is_copied), strict=True):
-            is_event, pid, number, time, payload, *texts = found
+            is_event, key, pid, number, time, payload, *texts = found
             if not is_event:
                 continue
             values = row.logged.values
@@ -110,7 +123,8 @@ class RowEvaluator:
             time = time if self._layout.timestamp else row.committed_ms
             raw = (decoded(pid), number, None, 0, None, time, None, None, None, *row.place)
             content = Content(payload_bytes, text_bytes, payload, tags, kind, None, metadata)
-            yield from take_page([raw], self._make, {raw: content}.get, self._limits)[0]
+            [event], _ = take_page([raw], self._make, {raw: content}.get, self._limits)
+            yield event, key
 
     def _kind(self, column: LoggedColumn) -> str:
         """Return the type that the expressions assume; those for a DATETIME take its string."""
@@ -160,6 +174,7 @@ class RowEvaluator:
     ) -> Sequence[tuple[Any, ...]]:
         statement = load("binlog", "evaluate").format(
             is_event=row.is_event,
+            receipt=row.listed_key if self._adds_receipts else "''",
             persistence_id=row.listed_key if self._as_keys else row.persistence_id,
             number=row.number,
             time=row.time,
@@ -171,7 +186,7 @@ class RowEvaluator:
         )
         if (size := len(statement) + _STATEMENT_OVERHEAD) > self._packet_bytes:
             raise OperatorError(
-                f"journal {self._display_name}: a row of the binary log needs a statement of "
+                f"journal {self._table.table}: a row of the binary log needs a statement of "
                 f"{size:,} bytes, but max_allowed_packet is {self._packet_bytes:,}",
                 "raise max_allowed_packet on the server, and start again",
                 code="database-error",

@@ -198,7 +198,10 @@ class BinlogJournal:
             )
         sql = reading_statements(session, self._table, self._limits)
         rows = RowFetcher(session, self._table.row_maker, sql)
-        log = open_log(session, self._url, self._table, self._limits, silence=self._silence)
+        receipts = self._writes_checkpoint and self._shard == 0  # each shard reads every row
+        log = open_log(
+            session, self._url, self._table, self._limits, receipts=receipts, silence=self._silence
+        )
         backfill, skipped = MysqlBackfill(session, sql, rows), last_skipped(session, self._reader)
         return _Open(session, sql, rows, backfill, log, began, numbering, skipped)
 

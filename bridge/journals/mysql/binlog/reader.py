@@ -216,13 +216,14 @@ def open_log(
     limits: PageLimits,
     *,
     as_keys: bool = False,
+    receipts: bool = False,
     silence: LogSilence | None = None,
     skipped: SkippedEntries | None = None,
 ) -> LogReader:
     """Return a reader that has not started; it uses `session` for queries while it lives.
 
     Args:
-        as_keys: see `RowEvaluator`.
+        as_keys, receipts: see `RowEvaluator`.
         silence: a relay's; a command waits longer.
         skipped: by default, the entries that `bridge init` has found unreadable.
     """
@@ -243,7 +244,7 @@ def open_log(
     require_logged = partial(end_after, session, table.table)
     if copied_columns(table.layout):
         return LogReader(transactions, limits, require_logged, lambda rows: rows)
-    evaluator = RowEvaluator(session, table, limits, as_keys=as_keys)
+    evaluator = RowEvaluator(session, table, limits, as_keys=as_keys, receipts=receipts)
     return LogReader(transactions, limits, require_logged, evaluator.events)
 
 

@@ -1,26 +1,56 @@
 """Count the marked rows of an outbox table in MySQL or MariaDB, and delete its published ones."""
 
+import json
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition, GapsPosition
-from bridge.errors import SetupError
+from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions, literal
 from bridge.journals.mysql.db.row_fetcher import decoded
+from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
-from bridge.journals.ports.outbox_table import Listing, Marks
+from bridge.journals.ports.outbox_table import Confirmation, Listing, Marks
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.outbox_table import UNMARKED, SqlOutboxTable
+from bridge.journals.shared.outbox_table import (
+    RECEIPT_PREFIX,
+    UNMARKED,
+    SqlOutboxTable,
+    confirmation,
+    warn_of_no_receipts,
+)
 from bridge.journals.shared.row_mapper import distinct_tags
 
-__all__ = ["MysqlOutboxTable"]
+__all__ = ["MysqlOutboxTable", "add_receipts"]
 
 _FILE = "outbox_table"
+
+
+def add_receipts(session: MysqlSession, table: MysqlTable, keys: Sequence[str]) -> None:
+    """Record for the clean-up that the rows with these digests have come through the log."""
+    params = {**_reader(table), "receipt": RECEIPT_PREFIX, "keys": json.dumps(keys)}
+    try:
+        session.rows(load(_FILE, "add_receipts"), params)
+    except BridgeError as e:
+        if e.code != "database-privilege":
+            raise
+        warn_of_no_receipts(table.table, e.what)
+
+
+def _reader(table: MysqlTable) -> dict[str, object]:
+    app, journal = table.reader or ("", "")
+    return {"app": app, "journal": journal}
+
+
+def _keys(rows: Sequence[Sequence[Any]]) -> dict[str, object]:
+    primary_keys = [tuple(row[:-2]) if len(row) > 3 else row[0] for row in rows]
+    return {"primary_keys": primary_keys, "keys": [row[-2] for row in rows]}
 
 
 class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
@@ -68,31 +98,51 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         lists = session.rows(statement, {"limit": row_limit})
         return distinct_tags(table.layout, (decoded(data) for (data,) in lists), tag_limit)
 
-    def old_rows(self, parked: Collection[str], limit: int) -> Listing:
+    def old_rows(self, parked: Collection[str], limit: int, *, only_read: bool = False) -> Listing:
         session = self._connected()
-        statement = self._statement(session, "old_rows" if self._logged else "old_copied_rows")
+        name = "old_read_rows" if only_read else "old_rows"
+        statement = self._statement(session, name if self._logged else "old_copied_rows")
         rows = session.rows(statement, {**self._conditions(parked), "limit": limit})
         if self._logged:
             return Listing(rows, BinlogPosition(self._logged(session)))
         copies = sorted({row[-1] for row in rows} - {None})
         return Listing(rows, GapsPosition(0).after_ids(copies))
 
+    def confirm(
+        self, rows: Sequence[Sequence[Any]], parked: Collection[str], last_number: int
+    ) -> Confirmation:
+        if not (self._logged and rows):
+            return Confirmation(rows)
+        session = self._connected()
+        params = self._conditions(parked) | _keys(rows) | {"last_number": last_number}
+        found = session.rows(self._statement(session, "confirm"), params)
+        return confirmation([(*row, decoded(id_), was_read) for *row, id_, was_read in found])
+
+    def orphans(self, limit: int) -> Sequence[str]:
+        session, params = self._connected(), {**self._conditions(()), "limit": limit}
+        if not (self._logged and session.rows(f"{load(_FILE, 'old_receipts')} LIMIT 1", params)):
+            return ()
+        return [key for (key,) in session.rows(self._statement(session, "orphans"), params)]
+
+    def delete_receipts(self, keys: Sequence[str]) -> None:
+        params = _reader(self._table) | {"receipts": [RECEIPT_PREFIX + key for key in keys]}
+        with suppress(LockWaitError):
+            self._connected().rows(load(_FILE, "delete_receipts"), params)
+
     def delete(self, rows: Sequence[Sequence[Any]], parked: Collection[str]) -> int:
         session = self._connected()
         statement = self._statement(session, "delete")
-        primary_keys = [tuple(row[:-2]) if len(row) > 3 else row[0] for row in rows]
-        params = {"primary_keys": primary_keys, "keys": [row[-2] for row in rows]}
         try:
             if not rows:  # only tries the privileges
                 statement = f"DELETE FROM {quoted(self._table.table)} WHERE FALSE"
-            return session.changed(statement, {**self._conditions(parked), **params})
+            return session.changed(statement, self._conditions(parked) | _keys(rows))
         except LockWaitError:
             return 0
 
     def _conditions(self, parked: Collection[str]) -> dict[str, object]:
         """An IN list cannot be empty, so it also has a value that is no UTF-8."""
         ids = [b"\xff", *(one.encode("utf-8", "surrogatepass") for one in parked)]
-        return {**super()._conditions(parked), "parked": ids}
+        return {**super()._conditions(parked), **_reader(self._table), "parked": ids}
 
     def _statement(self, session: MysqlSession, name: str) -> str:
         table = self._table.table
@@ -107,12 +157,19 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         may_go = load(_FILE, "may_go").format(
             is_event=row.is_event, is_old=self._is_old(row, found), id=row.persistence_id
         )
+        parts = {
+            "key": row.listed_key,
+            "is_sent": row.is_sent,
+            "collation": exact_collation(session),
+        }
         return load(_FILE, name).format(
+            **parts,
+            was_read=load(_FILE, "was_read").format(**parts),
+            old_receipts=load(_FILE, "old_receipts"),
+            event_id=row.event_id,
             journal_table=quoted(table),
             primary_key=", ".join(primary),
-            key=row.listed_key,
             event_key=row.event_key,
-            is_sent=row.is_sent,
             may_go=may_go,
         )
 

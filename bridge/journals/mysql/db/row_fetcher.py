@@ -12,6 +12,7 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements, load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.outbox_table import RECEIPT_PREFIX
 from bridge.journals.shared.page_builder import Content, take_columns, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
 
@@ -30,8 +31,9 @@ def reading_statements(
     keyed = table.has_keys and engine_of(session, KEYS_TABLE) is not None
     if table.reader is not None and table.is_unnumbered:  # an empty list spares scans of the table
         app, journal = table.reader
+        named = {"app": app, "journal": journal, "receipt": RECEIPT_PREFIX}
         keyed = engine_of(session, BEFORE_TABLE) is not None and bool(
-            session.value(load("binlog", "has_before"), {"app": app, "journal": journal})
+            session.value(load("binlog", "has_before"), named)
         )
     found = columns(session, table.table)
     return MysqlStatements(table, exact_collation(session), inline, found, keyed=keyed)

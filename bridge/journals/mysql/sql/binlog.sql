@@ -98,7 +98,7 @@ FROM JSON_TABLE(%(rows)s, '$[*]' COLUMNS (pid VARCHAR(255) CHARACTER SET utf8mb4
 
 -- name: evaluate
 -- Returns strings as bytes, which no driver fails to decode.
-SELECT {is_event}, CONVERT({persistence_id} USING binary), COALESCE({number}, 0), {time},
+SELECT {is_event}, {receipt}, CONVERT({persistence_id} USING binary), COALESCE({number}, 0), {time},
        CONVERT({payload} USING binary), CONVERT({tags} USING binary),
        CONVERT({event_type} USING binary), CONVERT({metadata} USING binary)
 FROM {source} AS raw ORDER BY raw.bridge_row
@@ -114,7 +114,9 @@ DELETE FROM bridge_before
 WHERE app = %(app)s AND journal = %(journal)s AND persistence_id IN %(keys)s
 
 -- name: has_before
-SELECT EXISTS (SELECT 1 FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s)
+-- Receipts sort after the digests of the backfill.
+SELECT EXISTS (SELECT 1 FROM bridge_before
+               WHERE app = %(app)s AND journal = %(journal)s AND persistence_id < %(receipt)s)
 
 -- name: highest_before
 SELECT persistence_id, MAX(sequence_nr) FROM bridge_before

@@ -34,6 +34,47 @@ AND NOT (%(stand_ins)s AND LOCATE(%(stand_in)s, CONVERT({id} USING binary)) = 1)
 -- name: old_rows
 SELECT {primary_key}, {key}, NULL FROM {journal_table} AS raw WHERE {may_go} LIMIT %(limit)s
 
+-- name: was_read
+-- LIMIT keeps these index lookups.
+({is_sent}
+ OR (SELECT TRUE FROM bridge_before AS noted
+     WHERE noted.app = %(app)s AND noted.journal = %(journal)s
+       AND noted.persistence_id = CONCAT(%(receipt)s, {key}) COLLATE {collation} LIMIT 1)
+ OR (SELECT TRUE FROM bridge_before AS noted
+     WHERE noted.app = %(app)s AND noted.journal = %(journal)s
+       AND noted.persistence_id = {key} COLLATE {collation}
+       AND noted.sequence_nr <= %(last_number)s LIMIT 1))
+
+-- name: old_read_rows
+SELECT {primary_key}, {key}, NULL FROM {journal_table} AS raw
+WHERE {may_go} AND {was_read} LIMIT %(limit)s
+
+-- name: confirm
+SELECT {primary_key}, {key}, NULL, {key}, CONVERT(LEFT({event_id}, 100) USING binary), {was_read}
+FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
+WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s AND {may_go}
+
+-- name: add_receipts
+INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
+SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, sent.digest), -(UNIX_TIMESTAMP() DIV 3600)
+FROM JSON_TABLE(%(keys)s, '$[*]' COLUMNS (digest CHAR(32) CHARACTER SET utf8mb4 PATH '$')) AS sent
+
+-- name: old_receipts
+-- The margin is for a row that is in the log before it is visible.
+SELECT RIGHT(persistence_id, 32) AS digest, TRUE AS is_receipt FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(receipt)s
+  AND -sequence_nr < (UNIX_TIMESTAMP() - %(age_ms)s / 1000) / 3600 - 2
+
+-- name: orphans
+-- Unlike an anti join, this has no plan that scans the table once for each receipt.
+SELECT digest FROM ({old_receipts} UNION ALL
+                    SELECT {key} COLLATE {collation}, FALSE FROM {journal_table} AS raw) AS digests
+GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
+
+-- name: delete_receipts
+DELETE noted FROM bridge_before AS noted FORCE INDEX (PRIMARY)
+WHERE noted.app = %(app)s AND noted.journal = %(journal)s AND noted.persistence_id IN %(receipts)s
+
 -- name: old_copied_rows
 -- A copy's id is its key's number. Without a copy, a row is published or part of the backfill.
 SELECT {primary_key}, {key}, copied.ordering FROM {journal_table} AS raw

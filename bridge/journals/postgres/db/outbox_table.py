@@ -9,12 +9,12 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import Position, WalPosition, WindowPosition
-from bridge.journals.ports.outbox_table import Listing, Marks
+from bridge.journals.ports.outbox_table import Confirmation, Listing, Marks
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
-from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import (
     application_rows,
     event_columns,
@@ -24,16 +24,32 @@ from bridge.journals.postgres.db.table_expressions import (
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.outbox_table import UNMARKED, SqlOutboxTable
+from bridge.journals.shared.outbox_table import (
+    RECEIPT_PREFIX,
+    UNMARKED,
+    SqlOutboxTable,
+    confirmation,
+)
 from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.layouts import reference
 
-__all__ = ["PostgresOutboxTable"]
+__all__ = ["PostgresOutboxTable", "receipt_names"]
 
 _FILE = "outbox_table"
 _TRUE = sql.SQL("true")
 
 _Conn = Connection[TupleRow]
+
+
+def receipt_names(table: JournalTable) -> dict[str, sql.Composable]:
+    """Return the placeholders that find a reader's receipts, for a statement with parameters."""
+    app, reader = (with_parameters(sql.Literal(name)) for name in table.reader or ("", ""))
+    return {"before": parameter_safe(table.home, BEFORE_TABLE), "app": app, "reader": reader}
+
+
+def _locations(rows: Sequence[Sequence[Any]]) -> dict[str, object]:
+    names = enumerate(("tables", "locations", "xmins"))
+    return {name: [row[index] for row in rows] for index, name in names}
 
 
 class PostgresOutboxTable(SqlOutboxTable[_Conn]):
@@ -79,16 +95,37 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             lists = conn.execute(statement.encode()).fetchall()
         return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
 
-    def old_rows(self, parked: Collection[str], limit: int) -> Listing:
+    def old_rows(self, parked: Collection[str], limit: int, *, only_read: bool = False) -> Listing:
         params = {**self._conditions(parked), "limit": limit}
+        name = "old_read_rows" if only_read and self._table.reader else "old_rows"
         with self._session() as conn:
-            rows = conn.execute(self._statement("old_rows"), params).fetchall()
+            rows = conn.execute(self._statement(name), params).fetchall()
             return Listing(rows, self._head(conn))
 
+    def confirm(
+        self, rows: Sequence[Sequence[Any]], parked: Collection[str], last_number: int
+    ) -> Confirmation:
+        if self._table.reader is None:
+            return Confirmation(rows)
+        params = self._conditions(parked) | _locations(rows) | {"last_number": last_number}
+        with self._session() as conn:
+            return confirmation(conn.execute(self._statement("confirm"), params).fetchall())
+
+    def orphans(self, limit: int) -> Sequence[str]:
+        if self._table.reader is None:
+            return ()
+        params = {**self._conditions(()), "limit": limit}
+        with self._session() as conn:
+            return [key for (key,) in conn.execute(self._statement("orphans"), params)]
+
+    def delete_receipts(self, keys: Sequence[str]) -> None:
+        params = {"receipts": [RECEIPT_PREFIX + key for key in keys]}
+        with self._session() as conn, suppress(errors.LockNotAvailable), conn.transaction():
+            conn.execute(load(_FILE)["settings"].encode())
+            conn.execute(self._statement("delete_receipts"), params)
+
     def delete(self, rows: Sequence[Sequence[Any]], parked: Collection[str]) -> int:
-        params = self._conditions(parked)
-        for index, name in enumerate(("tables", "locations", "xmins")):
-            params[name] = [row[index] for row in rows]
+        params = self._conditions(parked) | _locations(rows)
         with self._session() as conn, suppress(errors.LockNotAvailable), conn.transaction():
             conn.execute(load(_FILE)["settings"].encode())
             return conn.execute(self._statement("delete"), params).rowcount
@@ -107,10 +144,11 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             name: with_parameters(sql.SQL(text))
             for name, text in event_columns(table, "raw").items()
         }
+        sent = with_parameters(sql.SQL(is_sent(table.layout, "raw")))
         was_copied = compose(
             _FILE,
             "was_copied",
-            is_sent=with_parameters(sql.SQL(is_sent(table.layout, "raw"))),
+            is_sent=sent,
             key=columns["event_key"],
             outbox=parameter_safe(table.read_schema, table.read_table),
             purged=parameter_safe(table.home, PURGED_TABLE),
@@ -123,8 +161,16 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             was_seen=_TRUE if table.reader else sql.SQL(was_copied),
             id=columns["persistence_id"],
         )
-        journal = parameter_safe(table.schema, table.table)
-        return compose(_FILE, name, journal=journal, may_go=sql.SQL(may_go))
+        parts = receipt_names(table) | {
+            "journal": parameter_safe(table.schema, table.table),
+            "may_go": sql.SQL(may_go),
+            "is_sent": sent,
+            "key": sql.SQL("encode({}, 'hex')").format(columns["event_key"]),
+            "event_id": columns.get("event_id", sql.NULL),
+        }
+        for part in ("is_listed", "was_read", "old_receipts"):
+            parts[part] = sql.SQL(compose(_FILE, part, **parts))
+        return compose(_FILE, name, **parts)
 
     def _is_old(self, time: sql.Composable) -> sql.Composable:
         """A row without a time is never old, unless any age will do."""

@@ -34,9 +34,42 @@ AND NOT (%(stand_ins)s AND starts_with(({id}) COLLATE "C", %(stand_in)s))
 ({is_sent} OR EXISTS (SELECT FROM {purged} WHERE purged_key = {key} OFFSET 0)
            OR EXISTS (SELECT FROM {outbox} AS copied WHERE copied.event_key = {key} OFFSET 0))
 
+-- name: was_read
+({is_sent} OR EXISTS (SELECT FROM {before} AS noted
+                      WHERE noted.app = {app} AND noted.journal = {reader}
+                        AND noted.persistence_id IN (%(receipt)s || {key}, {key})
+                        AND noted.first_nr <= %(last_number)s OFFSET 0))
+
+-- name: add_receipts
+WITH added AS (
+  INSERT INTO {before}
+  SELECT {app}, {reader}, {receipt} || encode(event_key, 'hex'), hour, hour
+  FROM {logged} AS journal, (SELECT -(extract(epoch FROM now())::bigint / 3600)) AS clock (hour)
+  ON CONFLICT DO NOTHING)
+SELECT 1
+
+-- name: old_receipts
+-- The margin is for a row that is in the WAL before it is visible.
+SELECT substr(persistence_id, length(%(receipt)s) + 1) FROM {before}
+WHERE app = {app} AND journal = {reader} AND starts_with(persistence_id, %(receipt)s)
+  AND -first_nr < (extract(epoch FROM now()) - %(age_ms)s / 1000.0) / 3600 - 2
+
+-- name: orphans
+-- Unlike an anti join, this has no plan that scans the table once for each receipt.
+{old_receipts} EXCEPT SELECT {key} FROM {journal} AS raw WHERE EXISTS ({old_receipts})
+LIMIT %(limit)s
+
+-- name: delete_receipts
+DELETE FROM {before}
+WHERE app = {app} AND journal = {reader} AND persistence_id = ANY (%(receipts)s::text[])
+
 -- name: old_rows
 SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text
 FROM {journal} AS raw WHERE {may_go} LIMIT %(limit)s
+
+-- name: old_read_rows
+SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text
+FROM {journal} AS raw WHERE {may_go} AND {was_read} LIMIT %(limit)s
 
 -- name: snapshot
 SELECT pg_current_snapshot()::text
@@ -49,10 +82,15 @@ SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint
 SELECT set_config('lock_timeout', '100ms', true), set_config('synchronous_commit', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)
 
--- name: delete
+-- name: is_listed
 -- A vacuum hands a ctid out again, so the inserting transaction must match too.
-DELETE FROM {journal} AS raw
-WHERE raw.ctid = ANY (%(locations)s::tid[])
+raw.ctid = ANY (%(locations)s::tid[])
   AND (raw.tableoid::bigint, raw.ctid::text, raw.xmin::text)
       IN (SELECT * FROM unnest(%(tables)s::bigint[], %(locations)s::text[], %(xmins)s::text[]))
-  AND {may_go}
+
+-- name: confirm
+SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {was_read}
+FROM {journal} AS raw WHERE {is_listed} AND {may_go}
+
+-- name: delete
+DELETE FROM {journal} AS raw WHERE {is_listed} AND {may_go}

@@ -19,6 +19,7 @@ from psycopg.postgres import types as builtin_types
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.outbox_table import receipt_names
 from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import JournalTable
@@ -26,6 +27,7 @@ from bridge.journals.postgres.db.table_expressions import logged_source
 from bridge.journals.postgres.wal.decoding import Types, WalRow
 from bridge.journals.postgres.wal.plain_rows import PlainRows
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.journals.shared.outbox_table import RECEIPT_PREFIX, warn_of_no_receipts
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
 from bridge.layouts import reference
@@ -33,6 +35,7 @@ from bridge.layouts import reference
 __all__ = ["LoggedKey", "UnfitRowsError", "WalRowConverter"]
 
 _PAYLOAD, _SIZE, _TIME = 2, 3, 5
+_ADD_RECEIPTS = "add_receipts"
 _STRINGS = (4, 6, 7, 8)
 _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
@@ -120,10 +123,19 @@ class WalRowConverter:
         count = next((i for i, row in enumerate(found) if row.types != types), len(found))
         alike = found[:count]
         if not self._is_utf8 or (events := self._plain.events(alike)) is None:
-            return self._converted_by_server(alike)
-        if not self._table.numbers_events and self._has_backfill:
+            events, count = self._converted_by_server(alike)
+        elif not self._table.numbers_events and self._has_backfill:
             events = self._without_backfill(events)
-        return events, len(alike)
+        if events and self._table.delete_after_ms is not None:
+            self._add_receipts(alike[:count])
+        return events, count
+
+    def _add_receipts(self, alike: Sequence[WalRow]) -> None:
+        """Record for the clean-up that these rows have come through the log."""
+        try:
+            self._select(_ADD_RECEIPTS, alike)
+        except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
+            warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
 
     def _converted_by_server(self, alike: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
         raws, contents = self._evaluated(alike)
@@ -240,8 +252,10 @@ class WalRowConverter:
             values=sql.SQL(", ").join(parts),
         )
         statement = self._statements[name, tuple(types)] = compose(
-            "wal",
+            "outbox_table" if name == _ADD_RECEIPTS else "wal",
             name,
+            **receipt_names(self._table),
+            receipt=sql.Literal(RECEIPT_PREFIX),
             logged=logged_source(self._table, raw),
             columns=self._queries.columns,
             time=sql.Identifier(self._table.layout.time_alias),
