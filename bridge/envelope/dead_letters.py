@@ -6,7 +6,7 @@ from itertools import starmap
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkingChange
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow, original_of
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.event_copies import copy_records
 from bridge.envelope.headers import APPENDED_HEADER_BYTES, HeaderFactory
@@ -114,7 +114,7 @@ class ParkingRecords:
         return _with_records(row, (*row.records, *self._state(change)))
 
     def _why_no_copy(self, row: JournalRow) -> str | None:
-        if isinstance(row, UnreadableRow) and row.is_partial:
+        if isinstance(row, UnreadableRow) and row.is_partial and original_of(row) is None:
             return "it cannot be parked until that limit is raised"
         topic = self._dead_letters
         if max(topic.retention_ms, topic.retention_bytes) >= 0 or topic.cleanup_policy != "delete":

@@ -77,6 +77,8 @@ def _encoded(row: JournalRow) -> bytes:
     }
     if isinstance(row, UnreadableRow):
         fields |= {"reason": row.reason, "tags_known": row.tags_known}
+        if row.is_partial:
+            fields["payload_bytes"] = row.payload_bytes
     if (original := original_of(row)) is not None:
         fields["original"] = original
     return json.dumps(fields).encode() + b"\n" + (row.payload or b"")
@@ -97,5 +99,6 @@ def _decoded(data: bytes) -> JournalRow:
         (),
     )
     if "reason" in fields:
-        row = UnreadableRow.of(row, fields["reason"], tags_known=fields["tags_known"])
+        size, tags_known = fields.get("payload_bytes", 0), fields["tags_known"]
+        row = UnreadableRow.of(row, fields["reason"], payload_bytes=size, tags_known=tags_known)
     return with_original(row, fields.get("original"))

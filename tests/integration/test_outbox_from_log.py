@@ -135,6 +135,36 @@ def test_an_event_that_is_too_large_to_fetch_stops_the_relay_and_is_not_lost(out
     assert outbox.values() == {"a": [1, "x" * 5_000]}
 
 
+@pytest.mark.extended
+def test_an_oversized_row_parks_only_its_entity_and_is_replayed_from_the_table(outbox):
+    large = "é" * 5_000
+    outbox.write("backfill", large)
+    outbox.configure({"relay": {"max_payload_bytes": 2_000, "max_metadata_bytes": 2_000}})
+    outbox.bridge.call("init")
+    outbox.write("kept", 1, large, 2, large)
+    outbox.write("changed", large, 2)
+    outbox.write("other", 1)
+    outbox.drain()
+    assert outbox.values() == {"kept": [1], "other": [1]}
+    assert outbox.bridge.call("dlq", "list").count("keep its row") == 3
+
+    def replayed():
+        outbox.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")
+        outbox.drain()
+        [ledger] = outbox.bridge.end_of_call("dlq", "list", "--json").json.values()
+        return {one["persistence_id"]: one for one in ledger["parked"]}
+
+    assert ["max_payload_bytes" in one["reason"] for one in replayed().values()] == [True] * 3
+    outbox.sql("UPDATE outbox SET payload = '{}' WHERE aggregateid = 'changed'")
+    outbox.configure()
+    [(key, left)] = replayed().items()
+    assert (key, "the table no longer has" in left["reason"]) == ("changed", True)
+    outbox.bridge.end_of_call("dlq", "discard", key, str(left["first"]), "--wait", "0")
+    outbox.drain()
+    kept = {"backfill": [large], "kept": [1, large, 2, large]}
+    assert outbox.values() == {**kept, "changed": [2], "other": [1]}
+
+
 def test_after_a_lost_log_the_kept_rows_are_published_once_under_higher_numbers(outbox):
     outbox.configure()
     outbox.bridge.call("init")

@@ -46,11 +46,19 @@ def with_originals(
     }
     originals = fetch(list(sources.values())) if sources else {}
     return [
-        row._replace(source=with_original(sources[at], originals.get(row.sequence_nr)))
+        _with_original(row, sources[at], originals.get(row.sequence_nr))
         if at in sources and isinstance(row, EncodedRow)
         else row
         for at, row in enumerate(page)
     ]
+
+
+def _with_original(
+    row: EncodedRow[OutboundRecord], source: JournalRow, original: Original | None
+) -> EncodedRow[OutboundRecord]:
+    if original and row.problem and isinstance(source, UnreadableRow) and source.is_partial:
+        row = row._replace(problem=f"{row.problem}, which may lack that value: keep its row")
+    return row._replace(source=with_original(source, original))
 
 
 def within_shard(row: JournalRow, shard: Shard) -> JournalRow:
@@ -69,7 +77,9 @@ def copied_page(copies: EventCopies, effect: ReadParked) -> tuple[list[JournalRo
     for row in chain(copies.events(entity.persistence_id, entity.first), effect.uncommitted):
         if entity.holds(row.sequence_nr):
             waiting[row.sequence_nr] = row
-            room -= len(row.payload or b"") + _COPIED_ROW_BYTES
+            # A payload that the copy lacks will be fetched from the table.
+            size = row.payload_bytes if isinstance(row, UnreadableRow) else len(row.payload or b"")
+            room -= size + _COPIED_ROW_BYTES
             room -= len(str(original_of(row) or ""))
             if room < 0:
                 break

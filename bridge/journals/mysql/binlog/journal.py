@@ -36,6 +36,7 @@ from bridge.journals.mysql.binlog.start import (
     require_same_start,
     start_position,
 )
+from bridge.journals.mysql.binlog.withheld import WithheldRows
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.gtid_proof import keeps_commit_order
@@ -93,6 +94,7 @@ class BinlogJournal:
         self._silence = silence_of(target.relay, options)
         self._query_silence = silence_of(target.relay, options, "responses")
         self._originals = BinlogOriginals(target.url, table, options.limits)
+        self._withheld = WithheldRows(target.url, table, options.limits)
         self._open: _Open | None = None
         self._follows_log = False
         self._next_check_s = 0.0
@@ -122,7 +124,7 @@ class BinlogJournal:
         position = self._first_position(live) if cursor is None else cursor.position
         if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
             require_listed_columns(self._table.table, live.numbering.listed_by, self._table.layout)
-        return Attached(identity, position, self._begin(live, position), self._originals.remap)
+        return Attached(identity, position, self._begin(live, position), self._remap)
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
         """`settle` needs no work: the server sends only durable transactions."""
@@ -167,6 +169,9 @@ class BinlogJournal:
             self._open.log.close()
             self._open.session.close()
             self._open = None
+
+    def _remap(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
+        return self._withheld.fetch(self._originals.remap(copies))
 
     def _connect(self, follows_log: bool) -> MysqlSession:
         """Open a session that allows for the long queries of a backfill, or one that does not."""
@@ -275,7 +280,8 @@ class BinlogJournal:
         self._watch_settings(live.session)
         page = Page(rows, position, end, drained=reached, log=str(until if end.rows else end.taken))
         if self._table.numbers_events:
-            page = replace(numbered(page), originals=partial(logged_originals, live.log.last_rows))
+            logged = partial(logged_originals, live.log.last_rows)
+            page = replace(numbered(page), originals=partial(self._withheld.originals, logged))
         late = overtaken(live.session, self._table, page, live.last_skipped)
         return replace(page, late=late) if late else page
 
@@ -316,7 +322,9 @@ class BinlogJournal:
         if live.numbering is None:
             return page
         page = live.backfill.with_missing(page, self._table)
-        return replace(page, originals=self._originals.of_backfill)
+        return replace(
+            page, originals=partial(self._withheld.originals, self._originals.of_backfill)
+        )
 
     def _live(self) -> _Open:
         if self._open is None:

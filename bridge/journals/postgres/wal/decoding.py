@@ -24,6 +24,7 @@ from bridge.journals.postgres.wal.pgoutput import (
     values_of,
 )
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.journals.postgres.wal.withheld import TableLookup, placeholder, withheld_size
 from bridge.layouts import reference
 from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 from bridge.logs import get_logger
@@ -54,6 +55,9 @@ class WalRow:
         committed_ms: the time of its commit.
         relation: describes its table; None for a logical decoding message.
         message: the whole row, if the decoder keeps that; see `Decoder.whole`.
+        abridged: instead, for a row with `left_out`: all values, with placeholders for large ones.
+        stored: looks those up in the table.
+        is_stored: the table was found to have them, so `abridged` may serve as the whole row.
     """
 
     sort_key: tuple[int, int]
@@ -64,6 +68,9 @@ class WalRow:
     committed_ms: int = 0
     relation: RelationMessage | None = None
     message: bytes | None = None
+    abridged: Sequence[bytes | None] = ()
+    stored: TableLookup | None = None
+    is_stored: bool = False
 
 
 class WholeRow(NamedTuple):
@@ -176,14 +183,33 @@ class Decoder:
         ):
             message = bytes(row.message)
             size = max(size, len(message))
-        return WalRow(sort_key, plan.types, values, left_out, size, 0, relation, message)
+        found = WalRow(sort_key, plan.types, values, left_out, size, 0, relation, message)
+        if left_out and self._keeps_rows and not keys_only:
+            self._abridge(found, row, relation, plan)
+        return found
+
+    def _abridge(self, found: WalRow, row: Insert, relation: RelationMessage, plan: _Plan) -> None:
+        if isinstance(plan.types, str):
+            return
+        width = len(relation.columns)
+        found.abridged = [
+            None
+            if view is None
+            else placeholder(view)
+            if len(view) > self._max_bytes
+            else bytes(view)
+            for view in values_of(row, range(width), width)[0]
+        ]
+        found.size += sum(map(len, filter(None, found.abridged)))
+        values = self._picked(plan, found.abridged)
+        found.stored = TableLookup(self._conn, self._table, relation, plan.types, values)
 
     def whole(self, row: WalRow) -> WholeRow | None:
         """Return all columns of a decoded row; None if they were not kept."""
         if row.relation is None:
             return None if row.left_out else WholeRow(None, row.values, row.committed_ms)
         if row.message is None:
-            return None
+            return WholeRow(row.relation, row.abridged, row.committed_ms) if row.is_stored else None
         width = len(row.relation.columns)
         values, _ = values_of(Insert(row.relation.oid, row.message), range(width), width)
         return WholeRow(row.relation, values, row.committed_ms)
@@ -196,14 +222,38 @@ class Decoder:
             return WalRow(sort_key, types, [*row.values], _NOTHING, size, row.committed_ms)
         self.describe(relation)
         plan = self._plans.get(relation.oid) or self._plan(relation)
+        values, types = self._picked(plan, row.values), plan.types
+        left_out: dict[str, int] = {}
+        if not isinstance(types, str):
+            stored = TableLookup(self._conn, self._table, relation, types, values)
+            types = self._fetch_withheld(stored, plan, values, left_out) or types
+        left_out |= self._copy_within(values, plan, self._max_bytes)
+        return WalRow(sort_key, types, values, left_out, size, row.committed_ms, relation)
+
+    def _picked(self, plan: _Plan, whole: Sequence[bytes | None]) -> list[bytes | None]:
         values: list[bytes | None] = [None] * len(self._columns)
-        for slot, value in zip(plan.slots, row.values, strict=True):
+        for slot, value in zip(plan.slots, whole, strict=True):
             if slot is not None:
                 values[slot] = value
         if plan.names:
             values[-2:] = plan.names
-        left_out = self._copy_within(values, plan, self._max_bytes)
-        return WalRow(sort_key, plan.types, values, left_out, size, row.committed_ms, relation)
+        return values
+
+    def _fetch_withheld(
+        self, stored: TableLookup, plan: _Plan, values: list[bytes | None], left_out: dict[str, int]
+    ) -> str | None:
+        """Replace each placeholder by its value, or add it to `left_out`; return any problem."""
+        for slot, name in enumerate(self._columns):
+            if (size := withheld_size(values[slot])) is None:
+                continue
+            size = (size - _HEX_PREFIX) // 2 if slot in plan.binary else size
+            if size > self._max_bytes:
+                values[slot], left_out[name] = None, size
+            elif (value := stored.value(slot)) is not None:
+                values[slot] = value
+            else:
+                return f"its {name} was too large to copy, and the table no longer has that value"
+        return None
 
     def _message(self, sort_key: tuple[int, int], row: Insert, max_bytes: int) -> WalRow | None:
         content = message_of(row, self._prefix)

@@ -85,6 +85,7 @@ class WalRowConverter:
 
     Args:
         queries: for the encoding of this database; see `ReadQueries.on`.
+        receipts: record the rows as read, if the table has a clean-up.
     """
 
     def __init__(
@@ -94,7 +95,10 @@ class WalRowConverter:
         names: WalNames,
         queries: ReadQueries,
         limits: PageLimits,
+        *,
+        receipts: bool = True,
     ) -> None:
+        self._adds_receipts = receipts and table.delete_after_ms is not None
         self._conn = conn
         self._table = table
         self._names = names
@@ -126,7 +130,7 @@ class WalRowConverter:
             events, count = self._converted_by_server(alike)
         elif not self._table.numbers_events and self._has_backfill:
             events = self._without_backfill(events)
-        if events and self._table.delete_after_ms is not None:
+        if events and self._adds_receipts:
             self._add_receipts(alike[:count])
         return events, count
 
@@ -185,6 +189,8 @@ class WalRowConverter:
             row = alike[number - 1]
             if self._table.layout.timestamp is None:
                 raw[_TIME] = row.committed_ms
+            # Only now is its transaction certainly visible.
+            row.is_stored = row.stored is not None and row.stored.exists()
             if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > self._small:
                 contents[row.sort_key] = self._content(raw, row.left_out)
                 raw[_PAYLOAD] = None
