@@ -128,24 +128,27 @@ def test_a_row_that_has_bypassed_the_log_stays_and_is_reported(outbox, monkeypat
     before, hour = _before(outbox)
     receipts = f"SELECT count(*) FROM {before} WHERE {hour} < 0"
 
-    def clean(cleaner):
+    def clean(cleaner, later):
         cleaner.step()
+        outbox.add(later)
         outbox.drain()
         cleaner.step()
         return outbox.keys_in_table()
 
     with _table(outbox) as table, capture_logs() as logs:
         cleaner = _cleaner(outbox, table)
-        assert clean(cleaner) == ["bypassed", "changed"]
+        assert clean(cleaner, "after the kept rows") == [
+            "after the kept rows",
+            "bypassed",
+            "changed",
+        ]
         monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 1)
-        outbox.add("after the kept rows")
-        outbox.drain()
         assert outbox.sql(receipts) == [(3,)]
-        assert table.orphans(10) == []
+        assert not table.orphans(10)
         outbox.sql(f"UPDATE {before} SET {hour} = {hour} + 3 WHERE {hour} < 0")
         cleaner._orphans_due_ms = 0
-        assert clean(cleaner) == ["bypassed", "changed"]
-    assert outbox.sql(receipts) == [(0,)]
+        assert clean(cleaner, "last") == ["bypassed", "changed", "last"], logs
+    assert outbox.sql(receipts) == [(1,)]
     [report] = [line for line in logs if line["log_level"] == "warning"]
     assert (report["event"], sorted(report["first"])) == ("unread_rows_kept", ["2", "4"])
 
