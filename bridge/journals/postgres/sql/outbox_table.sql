@@ -35,10 +35,15 @@ AND NOT (%(stand_ins)s AND starts_with(({id}) COLLATE "C", %(stand_in)s))
            OR EXISTS (SELECT FROM {outbox} AS copied WHERE copied.event_key = {key} OFFSET 0))
 
 -- name: was_read
-({is_sent} OR EXISTS (SELECT FROM {before} AS noted
-                      WHERE noted.app = {app} AND noted.journal = {reader}
-                        AND noted.persistence_id IN (%(receipt)s || {key}, {key})
-                        AND noted.first_nr <= %(last_number)s OFFSET 0))
+-- Two equalities, because IN would compute the digest again for each of the reader's entries.
+({is_sent}
+ OR EXISTS (SELECT FROM {before} AS noted
+            WHERE noted.app = {app} AND noted.journal = {reader}
+              AND noted.persistence_id = (SELECT %(receipt)s || {key}) OFFSET 0)
+ OR EXISTS (SELECT FROM {before} AS noted
+            WHERE noted.app = {app} AND noted.journal = {reader}
+              AND noted.persistence_id = (SELECT {key})
+              AND noted.first_nr <= %(last_number)s OFFSET 0))
 
 -- name: add_receipts
 WITH added AS (
