@@ -5,7 +5,11 @@ import uuid
 
 import pytest
 
+from bridge.config import load_config
+from bridge.core.model.gtids import Gtid, GtidState
+from bridge.core.model.positions import BinlogPosition
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from bridge.journals.registry import open_installer
 from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
 from tests.waiting import wait_until
@@ -282,3 +286,17 @@ def test_topics_can_be_reset_after_a_lost_log_that_a_relay_has_read(outbox, kafk
     kafka.delete_topics(prefix=outbox.app)
     outbox.drain()
     assert outbox.values() == {"a": [1]}
+
+
+@_ON_BINLOG
+def test_a_cursor_from_another_history_is_no_gap_while_the_whole_log_is_there(outbox):
+    _event_store(outbox)
+    _append(outbox, 1)
+    [(position,)] = outbox.sql("SELECT @@gtid_binlog_pos")
+    _append(outbox, 2)
+    domain, server, number = Gtid.parse(position)
+    diverged = BinlogPosition(GtidState((Gtid(domain, server + 1, number),)))
+    installer = open_installer(load_config(outbox.bridge.config, {}), "orders")
+    assert installer.log_gap(diverged) is None
+    _lose_the_log(outbox)
+    assert "no longer has" in installer.log_gap(diverged)
