@@ -197,6 +197,18 @@ def test_a_topic_whose_name_would_be_escaped_is_not_replaced(on_postgres, is_nam
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.parametrize("sent", ["sent_at", False])
+def test_check_warns_of_a_poller_that_runs_beside_the_relays(on_postgres, sent):
+    outbox, warning = on_postgres, "if that was the poller"
+    outbox.add(*_KEYS)
+    outbox.configure_for(log=True, columns={"sent": sent}, topics=_CRC32)
+    outbox.bridge.call("init")
+    outbox.drain()
+    assert warning not in outbox.bridge.call("check", "--connect")
+    outbox.poll(outbox.producer())
+    assert warning in outbox.bridge.call("check", "--connect")
+
+
 def test_keys_that_no_partitioner_explains_move_only_if_that_is_accepted(on_postgres):
     outbox, producer = on_postgres, on_postgres.producer()
     for key in _KEYS:

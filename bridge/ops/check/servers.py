@@ -21,6 +21,7 @@ from bridge.kafka.admin.topics import (
     heads_topic_name,
     parked_topic_name,
 )
+from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, routing_of, topic_names
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.check import brokers as broker_checks
@@ -47,6 +48,7 @@ from bridge.ops.status.retained_wal import retained_wal_problems
 from bridge.ops.status.switchover import SWITCHOVER_HINT, switchover_text
 from bridge.ops.topic_plan import TAG_ROWS
 from bridge.relay.start_check import ignored_start, require_first_cursor
+from bridge.relay.take_over import TakeOver
 
 __all__ = ["check_servers"]
 
@@ -227,6 +229,12 @@ class _JournalTopics:
         except OperatorError as e:
             yield result_of_error(self._about, e)
 
+    def _check_poller(self, topics: Iterable[TopicFacts]) -> Iterator[CheckResult]:
+        take_over = TakeOver(self._config, self._name, brokers_of(self._config))
+        if sign := take_over.running_poller(topics):
+            hint = "if that was the poller, stop it: consumers get each event that it sends twice"
+            yield CheckResult("warning", self._about, sign, hint)
+
     def _check_tag_topics(
         self, cursor: Cursor | None, health: JournalHealth, tag_topics: set[str]
     ) -> Iterator[CheckResult]:
@@ -239,6 +247,8 @@ class _JournalTopics:
         found = self._topics.facts_and_settings(sorted(wanted))
         facts = {name: facts for name, (facts, _) in found.items()}
         yield from check_known_topics(self._about, stored, facts)
+        if cursor is not None and self._config.journals[self._name].replaces_poller:
+            yield from self._check_poller(facts[name] for name in sorted(facts.keys() - internal))
         yield from self._check_new_topics(sorted(tag_topics - known - found.keys()))
         event_times = self._config.records_of(self._name).timestamp == "event"
         waiting = unpublished_rows(self._config, self._name, health, cursor)
