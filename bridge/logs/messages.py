@@ -60,6 +60,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "keys_move": "A topic's keys move to other partitions than its former producer chose.",
     "table_cleaned": "Published rows were deleted from the application's table.",
     "table_not_cleaned": "Published rows stay in the application's table for now.",
+    "unread_rows_kept": "Nothing shows that the relay has read these rows; they stay in the table.",
     "outbox_not_purged": "Published rows stay in the outbox for now; no event waits for that.",
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
@@ -68,6 +69,9 @@ MESSAGES: Final[Mapping[str, str]] = {
     "backfill_order_unknown": "Nothing shows the order of an entity's rows from before `init`.",
     "backfill_rows_missing": (
         "Rows were deleted or changed before the backfill read them, so it cannot publish them."
+    ),
+    "events_possibly_missed": (
+        "A statement was logged as text; any events that its triggers wrote are not published."
     ),
     "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (

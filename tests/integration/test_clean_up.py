@@ -219,5 +219,9 @@ def test_check_tries_the_privilege_that_init_grants(outbox, log):
         checked = outbox.bridge.end_of_call("check", "--connect")
         assert ("published rows can be deleted" in checked.out, checked.code) == (not code, code)
     outbox.add("a")
+    outbox.drain()
     with _table(outbox) as table:
-        assert table.delete(table.old_rows((), 10).rows, ()) == 1
+        read = table.confirm(table.old_rows((), 10).rows, (), 0)
+        assert table.delete(read.rows, ()) == 1
+        if log:
+            table.delete_receipts(read.keys)

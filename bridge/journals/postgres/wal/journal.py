@@ -178,7 +178,9 @@ class WalJournal(PostgresReader):
                 slot = replace(slot, began=now.flushed)
             elif cursor is None:
                 slot = create_slot(conn, self._url, names, self._start)
-        rows = WalRowConverter(conn, self._table, names, self._queries, self._limits)
+        rows = WalRowConverter(
+            conn, self._table, names, self._queries, self._limits, receipts=self._renews
+        )
         messages = bool(self._table.message_prefix)
         open_stream = partial(
             WalStream,
