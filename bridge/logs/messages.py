@@ -78,6 +78,7 @@ MESSAGES: Final[Mapping[str, str]] = {
         "Rows with the key of an earlier event were dropped; any with another payload is lost."
     ),
     "older_rows_left_out": "A new cursor starts after the first rows; they are not published.",
+    "start_ignored": "The journal began with `start: now`; its older rows are not published.",
     "table_joined_late": "A table was renamed into the journal; its older rows are not published.",
     "message_not_transactional": "A non-transactional logical decoding message is not published.",
     "event_deleted_while_read": "An event was deleted before its payload was read.",
