@@ -105,7 +105,7 @@ def test_rows_of_unknown_age_need_a_decision(outbox):
 
 
 @_SLOW_ON_BINLOG
-def test_a_gap_is_refused_although_an_event_store_shows_no_deletion(outbox):
+def test_a_gap_is_named_and_is_refused_if_an_event_store_deletes_rows(outbox):
     _event_store(outbox)
     _append(outbox, 1, 2)
     outbox.drain()
@@ -114,8 +114,7 @@ def test_a_gap_is_refused_although_an_event_store_shows_no_deletion(outbox):
     outbox.sql("DELETE FROM events WHERE persistence_id = 'b'")
     _lose_the_log(outbox)
     outbox.bridge.call("init")
-    assert "--drop-events" in _refused(outbox, *_REANCHOR)
-    shown = outbox.bridge.call(*_REANCHOR, "--drop-events")
+    shown = outbox.bridge.call(*_REANCHOR)
     assert ("not compared" in shown, "agree" in shown) == (True, False)
     _append(outbox, 4)
     outbox.sql("DELETE FROM events WHERE sequence_nr IN (1, 4)")

@@ -181,7 +181,7 @@ def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, stages: Stag
         promoted.run("init")
         refused = promoted.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "reanchor" in refused.err) == (_OPERATOR, True), refused
-        promoted.run("cursors", "reanchor", "--yes", "--drop-events")
+        promoted.run("cursors", "reanchor", "--yes")
         with psycopg.connect(url) as connection:
             BRIDGE.append(connection, rows("p", 1, start=6))
         promoted.run("relay", "--until-caught-up")

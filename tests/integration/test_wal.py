@@ -55,7 +55,7 @@ def test_a_lost_slot_costs_nothing(log_stage: LogStage) -> None:
     refused = stage.bridge.end_of_run("relay", "--until-caught-up")
     assert (refused.code, "replication slot" in refused.err) == (6, True), refused
     stage.bridge.call("init")
-    stage.bridge.run("cursors", "reanchor", "--yes", "--drop-events")
+    stage.bridge.run("cursors", "reanchor", "--yes")
     _append(stage, 6, 6)
     stage.bridge.run("relay", "--until-caught-up")
     stage.judge()

@@ -39,7 +39,7 @@ def test_every_command_works_on_a_journal_that_is_read_from_the_binary_log(
     logging_mysql.reset_log()
     assert "binary log" in bare_shop.status(code=6)["problems"][0]
     assert bare_shop.bridge("init").code == 0
-    reanchored = bare_shop.bridge("cursors", "reanchor", "--yes", "--drop-events")
+    reanchored = bare_shop.bridge("cursors", "reanchor", "--yes")
     assert reanchored.code == 0, reanchored
     journal.commit(("after", 1))
     bare_shop.relay()

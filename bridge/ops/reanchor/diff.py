@@ -148,6 +148,15 @@ class TopicDiff:
         _, spans = tag_topics(self._config, self._journal, self._brokers)
         return _ends(spans) == _ends(self._spans)
 
+    def deletes_rows(self) -> bool:
+        """Return whether the application deletes rows, as far as the topics show.
+
+        An outbox table is assumed to. A journal that only lacks its newest events was restored.
+        """
+        if self._numbers is not None or self._index.has_deleted():
+            return True
+        return self.findings.count(Difference.LOST) > 0 and not self.matched
+
     def lost(self) -> Iterator[LostRecord]:
         """Return the records whose events the journal has lost, by entity and sequence number."""
         return self._index.lost()

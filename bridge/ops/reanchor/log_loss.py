@@ -36,11 +36,12 @@ class LogLoss:
             )
         return lines
 
-    def require_none(self, journal: str) -> None:
+    def require_none(self, journal: str, *, deletes_rows: bool) -> None:
         """Raise `OperatorError` if events may be given up.
 
-        Nothing proves that a table has all events of a gap: an entity that was written and deleted
-        within it leaves no trace.
+        Args:
+            deletes_rows: the application may have deleted unpublished rows. Otherwise the table
+                has all events of a gap.
         """
         if self.deleted:
             raise OperatorError(
@@ -50,7 +51,7 @@ class LogLoss:
                 "first; or add --drop-events",
                 code="reanchor-refused",
             )
-        if self.gap:
+        if self.gap and deletes_rows:
             raise OperatorError(
                 f"journal {journal}: re-anchoring would give up any unpublished event that was "
                 f"only in a part of the log that cannot be read, because {self.gap}",

@@ -76,7 +76,7 @@ class Reanchorer(CursorReset):
     def require_decided(self) -> None:
         """Raise `OperatorError` if events may be lost or duplicated, and no option allows that."""
         if self._reads_log and not self._drops_events:
-            self._log_loss.require_none(self._journal)
+            self._log_loss.require_none(self._journal, deletes_rows=self._comparison.deletes_rows())
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_AGE)):
             raise OperatorError(
                 f"journal {self._journal}: {count} rows have no record, and may predate `start: "

@@ -46,6 +46,13 @@ _UNEXPLAINED = f"""
 SELECT DISTINCT pid FROM found WHERE state = {_UNKNOWN} AND (? IS NULL OR pid > ?)
 ORDER BY pid LIMIT 1000
 """
+_HAS_DELETED = f"""
+SELECT 1 FROM found LEFT JOIN kept USING (pid)
+WHERE state = {_UNKNOWN} AND (seq < kept_from OR EXISTS (
+  SELECT 1 FROM found AS later WHERE later.pid = found.pid AND later.topic = found.topic
+    AND later.seq > found.seq AND later.state = {_MATCHED}))
+LIMIT 1
+"""
 _LOST = f"""
 SELECT pid, seq, topic, part, off FROM found LEFT JOIN kept USING (pid)
 WHERE state = {_REPLACED} OR (state = {_UNKNOWN} AND NOT coalesce(seq < kept_from, 0))
@@ -175,6 +182,11 @@ class TopicIndex(TempDatabase):
         self._insert(_EXPLAIN, rows)
         self._insert(_EXPLAIN_PURGED, purged)
         self._insert("INSERT OR REPLACE INTO kept VALUES (?, ?)", kept)
+
+    def has_deleted(self) -> bool:
+        """Return whether a published row was deleted, rather than lost with the newest ones."""
+        self._flush_updates()
+        return bool(self._rows(_HAS_DELETED))
 
     def lost(self) -> Iterator[LostRecord]:
         """Return the records whose events are not in the journal, by entity and number."""
