@@ -91,6 +91,7 @@ def test_a_running_poller_is_replaced_and_its_table_ends_empty(on_postgres):
 
 @pytest.mark.slow
 @either_way
+@pytest.mark.timeout(900)
 def test_twenty_kills_lose_nothing(outbox, log):
     _replace_a_running_poller(outbox, log=log, kills=20)
 
