@@ -56,6 +56,7 @@ class _Survey:
     members: Sequence[Relation] = ()
     traits: TableTraits = field(default_factory=TableTraits)
     damage: Damage = Damage.NONE
+    is_new: bool = False
 
 
 def plan_for(
@@ -108,6 +109,8 @@ def install(
     _execute(conn, table, steps, LockRetry(pause, limit_s))
     for risk in _rows_of_unknown_age(conn, table, found.damage):
         _log.warning("install_warning", what=risk.what, hint=risk.hint)
+    if found.is_new and start != "now":
+        _warn_of_equal_times(conn, table)
     refuse(check_trigger_runs(conn, table))
 
 
@@ -211,7 +214,7 @@ def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
         risks += _uncertain_order(conn, table) if start != "now" and not layout.parses_text else ()
     for risk in risks:
         _log.warning("install_warning", what=risk.what, hint=risk.hint)
-    return _Survey(members, traits, damage)
+    return _Survey(members, traits, damage, is_new)
 
 
 def _damage(conn: Connection, table: JournalTable, members: list[Relation]) -> Damage:
@@ -294,6 +297,16 @@ def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]
             "published in the order of their transaction ids, which an UPDATE changes",
             "if the application updates these rows, name a rising column: `columns: {id: …}`",
         )
+
+
+def _warn_of_equal_times(conn: Connection, table: JournalTable) -> None:
+    """Log if the id or time does not order two rows of an entity. It needs the text parsers."""
+    layout = table.layout
+    if layout.sequence_nr or not (layout.id or layout.timestamp):
+        return
+    statement = compose("state", "without_order", journal=stored_source(table))
+    if conn.execute(statement.encode()).rowcount:
+        _log.warning("backfill_order_unknown", table=table.display_name)
 
 
 def _require_create_privilege(conn: Connection, table: JournalTable) -> None:

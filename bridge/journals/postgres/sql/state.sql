@@ -63,6 +63,10 @@ GROUP BY 1, 2 HAVING count(*) > 1 LIMIT 1
 -- name: entity_with_several_rows
 SELECT persistence_id COLLATE "C" FROM {journal} AS j GROUP BY 1 HAVING count(*) > 1 LIMIT 1
 
+-- name: without_order
+-- Finds an entity with two rows that no id or time orders.
+SELECT FROM {journal} AS j GROUP BY persistence_id COLLATE "C", moment HAVING count(*) > 1 LIMIT 1
+
 -- name: rows_without_number
 -- Rows of a journal without sequence numbers that are neither in the outbox nor in its backfill.
 SELECT CASE WHEN EXISTS (SELECT FROM {purged})

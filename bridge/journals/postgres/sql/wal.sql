@@ -261,6 +261,11 @@ FROM (SELECT key, {base} + row_number() OVER (ORDER BY moment, age DESC, command
             WHERE {floor}::bigint IS NULL OR nullif({age}, 0) > {floor}
             ORDER BY 1, 2) AS distinct_events) AS numbered
 
+-- name: without_order
+-- Finds an entity with two rows of `number_before` that no id or time orders.
+SELECT FROM {stored} AS journal WHERE {floor}::bigint IS NULL OR nullif({age}, 0) > {floor}
+GROUP BY persistence_id COLLATE "C", moment HAVING count(*) > 1 LIMIT 1
+
 -- Samples entities for one whose first events were deleted before the start position.
 -- name: cut_before
 SELECT persistence_id, min(first_nr)

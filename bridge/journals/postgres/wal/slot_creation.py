@@ -21,6 +21,7 @@ from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, read
 from bridge.journals.postgres.wal.unlisted_tables import record_unlisted
 from bridge.journals.shared.aged_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
+from bridge.logs import get_logger
 
 __all__ = [
     "create_publication",
@@ -31,6 +32,8 @@ __all__ = [
     "removal_statements",
     "slot_statements",
 ]
+
+_log = get_logger("bridge.journals")
 
 OPEN_TRANSACTION_TIMEOUT_S = 60
 """How long slot creation waits for each open transaction."""
@@ -170,6 +173,8 @@ def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Number
         record_unlisted(conn, names)
     bounds = {"base": sql.Literal(base), "floor": sql.Literal(listing.above)}
     count = conn.execute(names.statement("number_before", **bounds).encode()).rowcount
+    if count > 1 and conn.execute(names.statement("without_order", **bounds).encode()).rowcount:
+        _log.warning("backfill_order_unknown", table=names.table.display_name)
     listed_by = digested_columns(names.table.layout) if count else None
     return Numbering(start, base + count, listing.floor, listed_by)
 
