@@ -1,9 +1,10 @@
 """Open a journal's adapters. Only this module knows the packages of the backends."""
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing
+from dataclasses import replace
 from importlib import import_module
-from typing import Final
+from typing import Any, Final
 
 from bridge.config import Config
 from bridge.config.backends.known import backend_of, register, url_problem
@@ -23,6 +24,8 @@ from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.checkpoints import SqlOutbox
 from bridge.journals.shared.factories import SqlFactories
 from bridge.journals.shared.purged_keys import ReaderWithPurgedKeys
+from bridge.journals.shared.renumbered import RenumberedOutbox, RenumberedReader, RenumberedSource
+from bridge.journals.shared.renumbering import Renumbering
 
 __all__ = [
     "backend_of",
@@ -30,10 +33,13 @@ __all__ = [
     "open_installer",
     "open_journal",
     "open_outbox",
+    "open_outbox_state",
     "open_outbox_table",
     "open_verify_source",
     "purged_keys",
     "register",
+    "renumbering_of",
+    "trigger_numbers_events",
     "url_problem",
 ]
 
@@ -80,14 +86,41 @@ def open_journal(
     reader = factories.reader(
         target, ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads(), only)
     )
-    if not target.purges_outbox:
-        return reader
-    return ReaderWithPurgedKeys(reader, lambda: purged_keys(config, name))
+    if target.purges_outbox:
+        reader = ReaderWithPurgedKeys(reader, lambda: purged_keys(config, name))
+    if trigger_numbers_events(config, name):
+        reader = RenumberedReader(reader, lambda: renumbering_of(config, name))
+    return reader
+
+
+def trigger_numbers_events(config: Config, name: str) -> bool:
+    """Return whether a journal's events get their sequence numbers from bridge's trigger."""
+    journal = config.journals[name]
+    return journal.install == "outbox" and journal.effective_layout.sequence_nr is None
+
+
+def open_outbox_state(config: Config, name: str) -> SqlOutbox[Any] | None:
+    """Return the state of a trigger's outbox, even if it is never purged; None without one."""
+    factories, target = _resolve(config, name)
+    if target.journal.install != "outbox":
+        return None
+    purged = target.journal.model_copy(update={"outbox_retention_ms": 0})
+    outbox = factories.outbox(replace(target, journal=purged))
+    return outbox if isinstance(outbox, SqlOutbox) else None
+
+
+def renumbering_of(config: Config, name: str) -> Renumbering | None:
+    """Return how a re-anchoring has mapped the trigger's sequence numbers; None if none has."""
+    if not trigger_numbers_events(config, name) or not (state := open_outbox_state(config, name)):
+        return None
+    with closing(state):
+        return state.renumbering()
 
 
 def purged_keys(config: Config, name: str) -> Sequence[RowKey]:
     """Return the keys of the events that were purged from the journal's outbox last."""
-    outbox = open_outbox(config, name)
+    factories, target = _resolve(config, name)
+    outbox = factories.outbox(target)
     if not isinstance(outbox, SqlOutbox):
         return ()
     with closing(outbox):
@@ -113,7 +146,10 @@ def open_health(config: Config, name: str, heads: HeadsView | None = None) -> Jo
 def open_outbox(config: Config, name: str) -> Outbox | None:
     """Return the purger of a journal's outbox or retained WAL; None if nothing is to be purged."""
     factories, target = _resolve(config, name)
-    return factories.outbox(target)
+    outbox = factories.outbox(target)
+    if outbox is None or not trigger_numbers_events(config, name):
+        return outbox
+    return RenumberedOutbox(outbox, lambda: renumbering_of(config, name))
 
 
 def open_outbox_table(config: Config, name: str) -> OutboxTable:
@@ -147,7 +183,11 @@ def open_verify_source(
     needs_heads = cursor is not None and not target.journal.capabilities.has_commit_order
     limit = config.relay.max_payload_bytes if contents else None
     options = VerifyOptions(cursor, limit, heads() if needs_heads else None)
-    return factories.verify_source(target, options)
+    with ExitStack() as on_failure:
+        source = on_failure.enter_context(closing(factories.verify_source(target, options)))
+        numbers = renumbering_of(config, name)
+        on_failure.pop_all()
+    return source if numbers is None else RenumberedSource(source, numbers)
 
 
 def _resolve(config: Config, name: str) -> tuple[Factories, Target]:

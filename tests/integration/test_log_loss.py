@@ -72,6 +72,10 @@ def _stops(outbox):
     return ended.err
 
 
+def _coverage(outbox):
+    return outbox.bridge.end_of_call("verify", "--json").json["coverage"]
+
+
 def _event_store(outbox):
     outbox.sql(_EVENTS)
     outbox.configure(layout="actor-ts", install="none")
@@ -101,6 +105,8 @@ def test_rows_of_unknown_age_need_a_decision(outbox):
     outbox.sql("DELETE FROM outbox WHERE aggregateid = 'old'")
     outbox.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "publish")
     assert outbox.values() == {"a": [1, 2, 3]}
+    assert "agree" not in outbox.bridge.end_of_call("verify").out
+    assert "given_up_at_ms" in _coverage(outbox)
     assert "unpublished" not in outbox.bridge.call("uninstall")
 
 
@@ -116,6 +122,7 @@ def test_a_gap_is_named_and_is_refused_if_an_event_store_deletes_rows(outbox):
     outbox.bridge.call("init")
     shown = outbox.bridge.call(*_REANCHOR)
     assert ("not compared" in shown, "agree" in shown) == (True, False)
+    assert "given_up_at_ms" not in _coverage(outbox)
     _append(outbox, 4)
     outbox.sql("DELETE FROM events WHERE sequence_nr IN (1, 4)")
     _lose_the_log(outbox)

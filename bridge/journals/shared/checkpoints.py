@@ -1,5 +1,6 @@
 """Purge an outbox: advance a reader's checkpoint, and find the rows to delete."""
 
+import hashlib
 import time
 from abc import abstractmethod
 from collections.abc import Sequence
@@ -12,6 +13,7 @@ from bridge.core.model.rows import RowKey
 from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
 from bridge.journals.shared.purged_keys import appended, keys_in
+from bridge.journals.shared.renumbering import Renumbering
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.witness import Witness
 
@@ -54,6 +56,26 @@ class SqlOutbox(LazyConnection[Handle]):
         """Return the keys of the events that were purged last, oldest first."""
         with self._session() as conn:
             return keys_in(dict(self._run(conn, "all_keys")))
+
+    def is_registered(self) -> bool:
+        """Return whether this reader has a checkpoint, as it does once it has read the outbox."""
+        with self._session() as conn:
+            return self._state.checkpoint(conn) is not None
+
+    def renumbering(self) -> Renumbering | None:
+        """Return what `renumber` has stored for this reader."""
+        with self._session() as conn:
+            found = self._run(conn, "read_keys", key=self._renumbering_key)
+        return Renumbering.parse(found[0][0]) if found else None
+
+    def renumber(self, numbers: Renumbering) -> None:
+        """Store the numbers with the outbox's own state, so that any app's uninstall drops them."""
+        with self._session() as conn, self._state.locked(conn):
+            self._run(conn, "write_keys", key=self._renumbering_key, value=numbers.text)
+
+    @property
+    def _renumbering_key(self) -> str:
+        return f"numbers {hashlib.sha256('/'.join(self._state.relay).encode()).hexdigest()[:32]}"
 
     def release(
         self, checkpoint: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity], /

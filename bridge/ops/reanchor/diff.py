@@ -1,7 +1,7 @@
 """Compare a restored journal with its topics."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import TextIO
 
@@ -12,7 +12,14 @@ from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
-from bridge.journals.registry import open_health
+from bridge.journals.registry import (
+    open_health,
+    open_outbox_state,
+    renumbering_of,
+    trigger_numbers_events,
+)
+from bridge.journals.shared.renumbered import RenumberedSource, renumbered
+from bridge.journals.shared.renumbering import Renumbering
 from bridge.journals.shared.verify_digests import payload_digest
 from bridge.journals.shared.witness import (
     AFTER_FLUSH,
@@ -33,6 +40,7 @@ from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
 from bridge.ops.cursors.show import journal_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
+from bridge.ops.reanchor.reinstallation import EarlierEvents
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
@@ -70,6 +78,9 @@ class TopicDiff:
         matched: the number of records whose events the journal holds.
         row_filter: passes the records that the topics lack.
         notes: to be committed when the cursors are reset.
+        is_reinstalled: the topics' events came from an earlier installation of the trigger.
+        renumbering: to be stored before the cursors are reset, if the trigger counts anew.
+        uncertain: the number of rows that only key and payload tie to a record.
 
     Raises:
         BridgeError: the database or the brokers cannot be read.
@@ -117,7 +128,14 @@ class TopicDiff:
         renumbers = config.journals[journal].capabilities.numbers_events
         self._numbers = EventNumbers(config, journal) if renumbers else None
         self._unknown_age: RowsOfUnknownAge | None = None
+        self.is_reinstalled, self.uncertain = False, 0
+        self.renumbering: Renumbering | None = None
         try:
+            self._is_renumbered = renumbering_of(config, journal) is not None
+            if _is_unread(config, journal):
+                if trigger_numbers_events(config, journal) and not self._is_renumbered:
+                    self._renumber(start, cut_over, has_cursors=bool(cursors), by_payload=by_number)
+                self.is_reinstalled = self._is_renumbered or self._has_other_identity(cursors)
             if renumbers and config.journals[journal].start == "now":
                 self._unknown_age = RowsOfUnknownAge(config, journal)
             if self._numbers is not None:
@@ -176,6 +194,22 @@ class TopicDiff:
             code="reanchor-refused",
         )
 
+    def _has_other_identity(self, cursors: Sequence[Cursor]) -> bool:
+        with closing(open_health(self._config, self._journal)) as health:
+            return any(health.identity_problem(cursor.identity) for cursor in cursors)
+
+    def _renumber(
+        self, start: StartPoint, cut_over: CutOver | None, *, has_cursors: bool, by_payload: bool
+    ) -> None:
+        """Give the rows the numbers that an earlier installation has published, if there is one."""
+        with EarlierEvents(self._config, self._journal, by_payload=by_payload) as earlier:
+            if not earlier.add_published(self._brokers, cut_over) and not has_cursors:
+                return
+            rows = (row for row, _ in rows_from(self._config, self._journal, start.cursor))
+            with _refusing_unproven(start):
+                self.renumbering = earlier.renumbering(rows, keeps_uncertain=self._skips_unknown)
+            self._is_renumbered, self.uncertain = True, earlier.uncertain
+
     def _add_connector_events(self, cut_over: CutOver, topics: Mapping[str, TopicFacts]) -> None:
         """Match them by id, as a restore may reuse their numbers. A recreated topic lacks them."""
         same = {
@@ -190,20 +224,19 @@ class TopicDiff:
         )
 
     def _read_from(self, start: StartPoint) -> None:
-        try:
+        with _refusing_unproven(start):
             self._read_journal(start.cursor)
-        except OperatorError as e:
-            if start.unproven:  # its ids may not even reach the start position
-                raise start.refusal(e.what) from e
-            raise
         self.matched = self._index.matched()
         if start.unproven and not self.matched:
             raise start.refusal("none of its events after that position is in the topics")
 
     def _read_journal(self, start: Cursor) -> None:
         names = topic_names(self._config, self._journal)
+        # A later installation's copy of an existing row has the time of `bridge init`.
         copied = self._config.journals[self._journal].install == "outbox"
-        for row, is_backfill in rows_from(self._config, self._journal, start):
+        copied = copied and not self._is_renumbered
+        for stored, is_backfill in rows_from(self._config, self._journal, start):
+            row = renumbered(stored, self.renumbering) if self.renumbering else stored
             # Without a time column, a copy has the time of its insert, other rows that of the read.
             is_timed = self._has_time_column or (copied and not is_backfill)
             if not is_timed:
@@ -242,12 +275,15 @@ class TopicDiff:
     def _may_have_expired(self, topic: str, pid: bytes, number: int, time_ms: int | None) -> bool:
         if not self._retention.deleted:
             return False
-        earlier_in = self._index.partition_of_earlier(pid, topic, number)
+        # A row whose record has expired gets a new number, which says nothing about its age.
+        is_ordered = not self._is_renumbered
+        earlier_in = self._index.partition_of_earlier(pid, topic, number) if is_ordered else None
         return bool(self._retention.suspects(topic, pid, earlier_in, time_ms))
 
     def _find_lost(self) -> None:
         names, after = topic_names(self._config, self._journal), None
-        with closing(open_source(self._config, self._journal, None)) as source:
+        with closing(open_source(self._config, self._journal, None)) as stored:
+            source = RenumberedSource(stored, self.renumbering) if self.renumbering else stored
             while entities := self._index.unexplained(after):
                 rows = (
                     (row.persistence_id, topic, row.sequence_nr)
@@ -280,6 +316,24 @@ class TopicDiff:
                 AFTER_FLUSH,
                 code="reanchor-refused",
             )
+
+
+def _is_unread(config: Config, journal: str) -> bool:
+    """Return whether the journal has a trigger's outbox that this app has never read."""
+    if (state := open_outbox_state(config, journal)) is None:
+        return False
+    with closing(state):
+        return not state.is_registered()
+
+
+@contextmanager
+def _refusing_unproven(start: StartPoint) -> Iterator[None]:
+    try:
+        yield
+    except OperatorError as e:
+        if start.unproven:  # its ids may not even reach the start position
+            raise start.refusal(e.what) from e
+        raise
 
 
 def _published_until(cursors: Sequence[Cursor], notes: Mapping[str, bytes]) -> int | None:

@@ -36,12 +36,13 @@ class LogLoss:
             )
         return lines
 
-    def require_none(self, journal: str, *, deletes_rows: bool) -> None:
+    def require_none(self, journal: str, *, deletes_rows: bool, or_marked: str = "") -> None:
         """Raise `OperatorError` if events may be given up.
 
         Args:
             deletes_rows: the application may have deleted unpublished rows. Otherwise the table
                 has all events of a gap.
+            or_marked: follows "deleted" in the hint, if a row with a mark counts as deleted.
         """
         if self.deleted:
             raise OperatorError(
@@ -56,8 +57,8 @@ class LogLoss:
                 f"journal {journal}: re-anchoring would give up any unpublished event that was "
                 f"only in a part of the log that cannot be read, because {self.gap}",
                 "add --drop-events to go on without such events; those whose rows are still in the "
-                "table are published. If the application has deleted no row since the relay "
-                "stopped, none is lost",
+                f"table are published. If the application has deleted{or_marked} no row since the "
+                "relay stopped, none is lost",
                 code="reanchor-refused",
             )
 

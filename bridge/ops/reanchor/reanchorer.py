@@ -1,16 +1,19 @@
 """Re-anchor a journal: compare it with its topics, and publish what they lack."""
 
+import time
 from collections.abc import Sequence
+from contextlib import closing
 from functools import partial
 from typing import TextIO
 
 from bridge.config import Config
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
+from bridge.envelope.given_up import given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
-from bridge.journals.registry import open_installer
+from bridge.journals.registry import open_installer, open_outbox_state
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -21,6 +24,11 @@ __all__ = ["Reanchorer"]
 _NOT_RECOVERED = (
     "not compared: events that are neither in the table nor in the retained log; if the relay "
     "had not published them, they are lost"
+)
+_WITHOUT_TRIGGER = (
+    "not compared: rows that were written and deleted{or_marked} while no trigger existed, or that "
+    "no relay had published before `bridge uninstall` and that are gone; if there are any, they "
+    "are lost"
 )
 
 
@@ -54,6 +62,7 @@ class Reanchorer(CursorReset):
         self._if_unknown = if_unknown
         self._drops_events = drop_events
         self._reads_log = config.journals[journal].ordering in {"wal", "binlog"}
+        self._or_marked = " or marked" if config.journals[journal].effective_layout.sent else ""
         self._log_loss = (
             find_log_loss(config, journal, self._cursors) if self._reads_log else LogLoss()
         )
@@ -69,6 +78,8 @@ class Reanchorer(CursorReset):
         found, unseen = self.findings.lines(), self._log_loss.lines()
         if self._config.journals[self._journal].capabilities.numbers_events:
             unseen = unseen or [_NOT_RECOVERED]
+        if self._comparison.is_reinstalled:
+            unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
         if unseen:
             return [*(found or ["the topics lack no event that could be read"]), *unseen]
         return found or ["journal and topics agree"]
@@ -76,7 +87,21 @@ class Reanchorer(CursorReset):
     def require_decided(self) -> None:
         """Raise `OperatorError` if events may be lost or duplicated, and no option allows that."""
         if self._reads_log and not self._drops_events:
-            self._log_loss.require_none(self._journal, deletes_rows=self._comparison.deletes_rows())
+            self._log_loss.require_none(
+                self._journal,
+                deletes_rows=self._comparison.deletes_rows(),
+                or_marked=self._or_marked,
+            )
+        if self._if_unknown is None and (count := self._comparison.uncertain):
+            raise OperatorError(
+                f"journal {self._journal}: the trigger was installed again, and {count} rows have "
+                "the key and payload of a record, but no time or event id that shows whether they "
+                "are the same events",
+                "add `--if-unknown skip` if the relay had published them, which loses a new event "
+                "that equals a deleted one, or `--if-unknown publish`, which publishes them all "
+                "again",
+                code="reanchor-refused",
+            )
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_AGE)):
             raise OperatorError(
                 f"journal {self._journal}: {count} rows have no record, and may predate `start: "
@@ -105,7 +130,12 @@ class Reanchorer(CursorReset):
             BridgeError: a step failed; running it again resumes there.
         """
         self.require_decided()
-        self._begin(self._comparison.notes)
+        self._store_renumbering()
+        notes = dict(self._comparison.notes)
+        has_dropped = self._drops_events and self._log_loss != LogLoss()
+        if has_dropped or self._comparison.is_reinstalled:
+            notes |= given_up_note(time.time_ns() // 1_000_000)
+        self._begin(notes)
         if self._reads_log:
             open_installer(self._config, self._journal).accept_log_gap()
         if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
@@ -121,6 +151,12 @@ class Reanchorer(CursorReset):
     def close(self) -> None:
         """Delete the temporary index."""
         self._comparison.close()
+
+    def _store_renumbering(self) -> None:
+        numbers = self._comparison.renumbering
+        if numbers and (state := open_outbox_state(self._config, self._journal)):
+            with closing(state):
+                state.renumber(numbers)
 
     def _compare(self, report: TextIO | None = None) -> TopicDiff:
         return TopicDiff(

@@ -58,6 +58,9 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
         findings=DiffReport(),
         notes={},
         row_filter=None,
+        is_reinstalled=False,
+        renumbering=None,
+        uncertain=0,
     )
     topics = SimpleNamespace(facts=lambda _: {})
     for module in (reset, same_history):
