@@ -167,6 +167,11 @@ class Walk:
             outbox.sql("RESET MASTER")
 
     def _reinstall(self) -> None:
+        """Numbers that start again collide only after published rows have left a gap."""
+        if self._rng.random() < 0.5:
+            self._roll_back()
+            self._write()
+            self._catch_up()
         self._obey("uninstall")
         self._obey("init")
 
@@ -208,13 +213,19 @@ class Walk:
     # The oracle.
 
     def _judge(self) -> None:
-        published, last = [], dict.fromkeys(_KEYS, -1)
+        published, last, ids = [], dict.fromkeys(_KEYS, -1), set()
+        highest = dict.fromkeys(_KEYS, 0)
         for record in self._outbox.records():
             number, key = json.loads(record.value)["n"], record.key.decode()
             assert number >= 0, "an event was rolled back"
             assert self._events[number].key == key
             assert number not in published, f"event {number} is published twice"
-            is_late = "bridge_late" in dict(record.headers)
+            headers = dict(record.headers)
+            assert headers["ce_id"] not in ids, f"event {number} has another event's ce_id"
+            ids.add(headers["ce_id"])
+            is_late, sequence_nr = "bridge_late" in headers, int(headers["ce_sequence"])
+            assert sequence_nr > highest[key] or is_late, f"event {number} has a lower number"
+            highest[key] = max(sequence_nr, highest[key])
             assert number > last[key] or is_late, f"event {number} is out of order"
             published.append(number)
             last[key] = max(number, last[key])
