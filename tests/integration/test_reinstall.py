@@ -4,8 +4,10 @@ import json
 
 import pytest
 
+from tests.hostile.relays import Relay
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.extended
 
@@ -68,6 +70,20 @@ def test_each_event_is_published_once_and_parked_ones_are_released(outbox):
     assert outbox.values() == outbox.written
     assert outbox.verified().keys() == {"compacted", "compared"}
     assert "agree" not in outbox.bridge.end_of_call("verify").out
+
+
+@pytest.mark.parametrize("product", ["postgresql"])
+def test_a_relay_does_not_renumber_by_itself(outbox):
+    _configure(outbox, more={"relay": {"on_database_change": "reanchor"}})
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    _reinstall(outbox)
+    with Relay(outbox.bridge):
+        wait_until(lambda: "was installed again" in outbox.bridge.log.read_text(), 60, "it refuses")
+    outbox.add("a")
+    outbox.bridge.call(*_REANCHOR)
+    assert outbox.values() == outbox.written
 
 
 @pytest.mark.parametrize("product", [pytest.param("postgresql", marks=pytest.mark.slow), "mariadb"])

@@ -94,6 +94,13 @@ class _UnattendedReanchorer(Reanchorer):
 
     def require_decided(self) -> None:
         super().require_decided()
+        if self._comparison.renumbering is not None:  # it would count lost events as deleted
+            raise OperatorError(
+                "no relay of this app has read the database's outbox, so the trigger was installed "
+                "again, or the backup predates the first start",
+                "it keeps the published sequence numbers",
+                code="reanchor-refused",
+            )
         matched, lost = self._comparison.matched, self.findings.count(Difference.LOST)
         same_system = all(
             cursor.identity.system == self._start.cursor.identity.system for cursor in self._cursors
