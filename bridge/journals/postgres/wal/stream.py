@@ -9,7 +9,7 @@ Replies carry no flush position, with which the client could count as a synchron
 
 import secrets
 import time
-from select import select
+from selectors import EVENT_READ, DefaultSelector
 
 import psycopg
 from psycopg import sql
@@ -141,7 +141,10 @@ class WalStream:
         silence = self._silence
         if self._is_asked:
             silence.begin()
-        if not select([self._pg.socket], [], [], timeout_s)[0]:
+        with DefaultSelector() as selector:  # `select` fails for descriptors above 1,023
+            selector.register(self._pg.socket, EVENT_READ)
+            is_readable = bool(selector.select(timeout_s))
+        if not is_readable:
             silence.suspend()
             if silence.silent_s > (limit_s := silence.limit_s):
                 raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")
