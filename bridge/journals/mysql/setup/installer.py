@@ -128,6 +128,13 @@ class MysqlInstaller(Installer):
         if change.cause is not None:
             risk = missed_rows(self._table.table, "run `bridge cursors reanchor` if a relay asks")
             _log.warning("install_warning", what=risk.what, hint=risk.hint)
+        if change.leaves_rows:
+            _log.warning(
+                "install_warning",
+                what=f"the rows that were written to {self._table.table} without the trigger "
+                "cannot be told from the others, so they are not published",
+                hint="insert them again",
+            )
         self._execute(session, [*change.preparation(), *ddl.tables()])
         change.require_capable_user()
         grant(session, ddl, relay_role)  # first, so that a refusal leaves no trigger behind

@@ -61,6 +61,13 @@ class TriggerChange:
         is_first = not was_installed and not triggers.installed
         self.needs_lock = not self._is_done and (table.is_unnumbered or not is_first)
 
+    @property
+    def leaves_rows(self) -> bool:
+        """Whether rows without a copy stay so, because they cannot be told from the others."""
+        if self.cause is None or not self._table.is_unnumbered:
+            return False
+        return not all_have_keys(self._session, self._table, self._triggers.state)
+
     def preparation(self) -> list[MysqlStep]:
         """Return the steps that precede the creation of tables, which would hide a missing one."""
         misplaced = [
@@ -109,7 +116,7 @@ class TriggerChange:
         if self.cause is None or "system" not in state:
             return []
         cause, values = f"`bridge init` found that {self.cause}", {}
-        if table.is_unnumbered and not all_have_keys(self._session, table, state):
+        if self.leaves_rows:
             cause += "; events of that time have no sequence numbers, and must be inserted again"
             values[KEYED] = ""
         values |= interrupted_state(state["system"], cause, new_token())

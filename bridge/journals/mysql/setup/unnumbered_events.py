@@ -2,7 +2,8 @@
 
 import hashlib
 import json
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bridge.errors import SetupError, shortened
@@ -11,7 +12,7 @@ from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, litera
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
-from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, MysqlTable
+from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, MysqlTable, quoted
 from bridge.journals.mysql.setup.older_rows import UNLISTED, reserving
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.ports.findings import Finding, error, warning
@@ -32,6 +33,9 @@ _log = get_logger("bridge.journals")
 
 KEYED = "keyed"
 """Key in `bridge_state` of the identity by which `bridge_keys` lists every row of the journal."""
+
+_KEYED_COLUMNS = "keyed_columns"
+_COLUMN = re.compile(r"raw\.`(?:[^`]|``)+`")
 
 
 class CopyOptions(NamedTuple):
@@ -84,16 +88,25 @@ def warn_of_lost_rows(session: MysqlSession, table: MysqlTable) -> None:
 
 def all_have_keys(session: MysqlSession, table: MysqlTable, state: Mapping[str, str]) -> bool:
     """Return whether a row that `bridge_keys` does not list has never been copied."""
-    is_recorded = table.has_keys and state.get(KEYED) == _identity(session, table)
-    return is_recorded and engine_of(session, KEYS_TABLE) is not None
+    if not table.has_keys or engine_of(session, KEYS_TABLE) is None:
+        return False
+    found = columns(session, table.table)
+    key = RowExpressions(table.layout, found, "raw").event_key
+    earlier = _before_renames(key, json.loads(state.get(_KEYED_COLUMNS, "[]")), found)
+    return state.get(KEYED) in (_identity(key), _identity(earlier))
 
 
 def record_keys(session: MysqlSession, table: MysqlTable, sql: MysqlStatements) -> None:
     """Remember that `bridge_keys` lists every row, once it does; until then this scans them."""
-    if not table.has_keys or all_have_keys(session, table, read_state(session, "", table.table)):
+    if not table.has_keys:
         return
-    if not session.value(sql.get("install", "has_unknown", wanted=load("install", "is_unknown"))):
-        write_state(session, ("", table.table), {KEYED: _identity(session, table)})
+    state = read_state(session, "", table.table)
+    has_unknown = sql.get("install", "has_unknown", wanted=load("install", "is_unknown"))
+    if all_have_keys(session, table, state) or not session.value(has_unknown):
+        key = RowExpressions(table.layout, columns(session, table.table), "raw").event_key
+        values = {KEYED: _identity(key), _KEYED_COLUMNS: json.dumps(_columns_in(key))}
+        if not values.items() <= state.items():
+            write_state(session, ("", table.table), values)
 
 
 def copying(
@@ -171,11 +184,21 @@ def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
     return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_UNNUMBERED))]
 
 
-def _identity(session: MysqlSession, table: MysqlTable) -> str:
+def _identity(key: str) -> str:
     """Return a digest of how keys are computed; keys computed in another way match no row."""
-    found = columns(session, table.table)
-    key = RowExpressions(table.layout, found, "raw").event_key
     return hashlib.sha256(key.encode()).hexdigest()[:16]
+
+
+def _columns_in(key: str) -> list[str]:
+    return list(dict.fromkeys(_COLUMN.findall(key)))
+
+
+def _before_renames(key: str, recorded: Sequence[str], present: Iterable[str]) -> str:
+    """Return the key's expression with the former name of each column that has replaced another."""
+    existing = {f"raw.{quoted(name)}".lower() for name in present}
+    pairs = zip(_columns_in(key), recorded, strict=False)
+    former = {new: old for new, old in pairs if old.lower() not in existing}
+    return _COLUMN.sub(lambda column: former.get(column[0], column[0]), key)
 
 
 def _require_copyable(
