@@ -96,6 +96,10 @@ class Installer(Protocol):
         """Count those of `only_in_log` that a re-anchoring would not read."""
         return 0
 
+    def deleted_from_backfill(self, after: int) -> int:  # noqa: ARG002
+        """Count the rows that `install` listed with numbers above `after`, and that are gone."""
+        return 0
+
     def log_gap(self, position: Position | None) -> str | None:  # noqa: ARG002
         """Return why a part of the log after a cursor cannot be read; None if all of it can.
 

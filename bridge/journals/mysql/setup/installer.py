@@ -19,7 +19,7 @@ from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
 from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.inspect import check_primary, inspect, preconditions
 from bridge.journals.mysql.setup.lock_retry import execute
-from bridge.journals.mysql.setup.older_rows import list_older_rows
+from bridge.journals.mysql.setup.older_rows import count_deleted, list_older_rows
 from bridge.journals.mysql.setup.relay_user import check_privileges, check_temporary_tables, grant
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
@@ -121,6 +121,12 @@ class MysqlInstaller(Installer):
                 return 0
             params = {"installed": int(state[_INSTALLED_TIME]), "limit": limit}
             return int(session.value(ddl.statements.get("install", "bypassed"), params))
+
+    def deleted_from_backfill(self, after: int) -> int:
+        if self._table.reader is None and self._start == "now":  # listed, but not to be published
+            return 0
+        with self._connection() as (session, _):
+            return count_deleted(session, self._table, after)
 
     def _change(self, session: MysqlSession, ddl: Ddl, relay_role: str | None) -> None:
         change = TriggerChange(session, self._table, ddl)

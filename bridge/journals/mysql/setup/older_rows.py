@@ -7,16 +7,19 @@ rows' keys under those numbers in `bridge_keys`. They get no copies: they are th
 from collections.abc import Mapping
 from itertools import count
 
+from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.column_sql import literal
+from bridge.journals.mysql.db.row_fetcher import reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
-from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.shared.numbering import digested_columns, require_listed_columns
 from bridge.logs import get_logger
 
 __all__ = [
     "UNLISTED",
+    "count_deleted",
     "list_older_rows",
     "require_same_columns",
     "reserved",
@@ -80,6 +83,18 @@ def list_older_rows(
             values = ", ".join(f"({next(numbers)}, x'{key.hex()}')" for (key,) in block)
             session.rows(load("install", "add_keys").format(values=values))
     session.rows(load("state", "forget"), {"app": "", "journal": table.table, "key": UNLISTED})
+
+
+def count_deleted(session: MysqlSession, table: MysqlTable, after: int) -> int:
+    """Count the listed rows with a number above `after` that a backfill would not find."""
+    listing = BEFORE_TABLE if table.reader else KEYS_TABLE
+    if not table.is_unnumbered or not all(engine_of(session, t) for t in (listing, STATE_TABLE)):
+        return 0
+    last = 2**63 - 1 if table.reader else reserved(read_state(session, "", table.table))
+    sql, bounds = reading_statements(session, table), {"after": after, "last": last}
+    name = "count_listed" if table.reader else "count_keys"
+    listed = int(session.value(sql.get("backfill", name), bounds))
+    return listed and listed - int(session.value(sql.get("backfill", "count_found"), bounds))
 
 
 def warn_of_unknown_order(

@@ -33,6 +33,10 @@ SELECT COUNT(event_key) FROM bridge_keys WHERE number > %(after)s AND number <= 
 SELECT COUNT(*) FROM bridge_before
 WHERE app = '{app}' AND journal = '{reader}' AND sequence_nr > %(after)s AND sequence_nr <= %(last)s
 
+-- name: count_found
+SELECT COUNT(DISTINCT sequence_nr) FROM {journal} AS journal
+WHERE sequence_nr > %(after)s AND sequence_nr <= %(last)s
+
 -- name: was_purged
 EXISTS (SELECT 1 FROM bridge_purged AS noted
         WHERE noted.persistence_id = {exact_id}

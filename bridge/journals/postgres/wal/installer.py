@@ -17,7 +17,7 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
@@ -26,6 +26,7 @@ from bridge.journals.postgres.setup.placement import placed
 from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.checks import check_publisher, check_server
 from bridge.journals.postgres.wal.member_watch import accept_members
+from bridge.journals.postgres.wal.originals import count_deleted
 from bridge.journals.postgres.wal.publication_watch import tables_of, write_state
 from bridge.journals.postgres.wal.rows import LoggedKey
 from bridge.journals.postgres.wal.slot import (
@@ -144,6 +145,12 @@ class WalInstaller(PostgresInstaller):
             return 0
         is_ahead = isinstance(position, WalPosition) and position.lsn > now.flushed
         return 0 if is_ahead else self.only_in_log(position)
+
+    def deleted_from_backfill(self, after: int) -> int:
+        with self._with_slot() as (conn, _):
+            table = self._table
+            is_listed = table.numbers_events and catalog.relation(conn, table.home, BEFORE_TABLE)
+            return count_deleted(conn, table, after) if is_listed else 0
 
     def log_gap(self, position: Position | None) -> str | None:
         with self._with_slot() as (conn, names):

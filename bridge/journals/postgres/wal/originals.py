@@ -15,8 +15,8 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import BEFORE_TABLE
-from bridge.journals.postgres.db.table_expressions import event_columns
+from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import event_columns, journal_source
 from bridge.journals.postgres.wal.decoding import Decoder, WalRow, WholeRow
 from bridge.journals.postgres.wal.pgoutput import RelationMessage
 from bridge.journals.postgres.wal.rows import UnfitRowsError, WalRowConverter
@@ -30,7 +30,7 @@ from bridge.journals.shared.originals import (
     unfit,
 )
 
-__all__ = ["WalOriginals", "logged_originals"]
+__all__ = ["WalOriginals", "count_deleted", "logged_originals"]
 
 _FILE = "originals"
 _FORMAT = "postgresql-1"
@@ -46,6 +46,18 @@ def logged_originals(
     return {number: _encoded(row) for number, row in rows.items() if row is not None}
 
 
+def count_deleted(conn: Connection[Any], table: JournalTable, after: int) -> int:
+    """Count the rows of the backfill with a number above `after` that it would not find."""
+    parts = {"source": journal_source(table), "after": sql.Literal(after)}
+    [(count,)] = conn.execute(compose(_FILE, "count_deleted", **_listing(table), **parts).encode())
+    return int(count)
+
+
+def _listing(table: JournalTable) -> dict[str, sql.Composable]:
+    app, journal = map(sql.Literal, reader_of(table))
+    return {"app": app, "journal": journal, "before": sql.Identifier(table.home, BEFORE_TABLE)}
+
+
 class WalOriginals:
     """The queries for the originals of one journal; any thread may use it."""
 
@@ -53,11 +65,9 @@ class WalOriginals:
         self._url = url
         self._label = label
         self._names = names
-        self._table = table = names.table
+        self._table = names.table
         self._limits = limits
-        app, journal = map(sql.Literal, reader_of(table))
-        before = sql.Identifier(table.home, BEFORE_TABLE)
-        self._list: dict[str, sql.Composable] = {"app": app, "journal": journal, "before": before}
+        self._list = _listing(names.table)
 
     def count_listed(self, conn: Connection[Any], after: int, last: int) -> int:
         """Count the rows of the backfill with a number above `after`, up to `last`."""
