@@ -34,6 +34,7 @@ from bridge.kafka.factory import cut_over_of, read_parked, topic_names
 from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers
 from bridge.ops.audit.journal_rows import id_column, own_source, rows_from
+from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
@@ -77,9 +78,10 @@ class TopicDiff:
         findings: the differences.
         matched: the number of records whose events the journal holds.
         row_filter: passes the records that the topics lack.
+        losses: those that were recorded before.
         notes: to be committed when the cursors are reset.
         is_reinstalled: the topics' events came from an earlier installation of the trigger.
-        renumbering: to be stored before the cursors are reset, if the trigger counts anew.
+        renumbering: to be stored before the cursors are reset, if the trigger's numbers restart.
         uncertain: the number of rows that only key and payload tie to a record.
 
     Raises:
@@ -157,6 +159,7 @@ class TopicDiff:
             if not renumbers:  # else a lost row looks like one that the application has deleted
                 self._find_lost()
             self._require_dump_after_flush(start.cursor)
+            self.losses = known_losses(config, journal, ledger)
         except BaseException:
             self.close()
             raise

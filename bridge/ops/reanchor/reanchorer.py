@@ -9,11 +9,12 @@ from typing import TextIO
 from bridge.config import Config
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
-from bridge.envelope.given_up import given_up_note
+from bridge.envelope.given_up import LossCause, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_installer, open_outbox_state
+from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -75,12 +76,9 @@ class Reanchorer(CursorReset):
 
     def lines(self) -> list[str]:
         """Describe the differences, and the events that could not be compared."""
-        found, unseen = self.findings.lines(), self._log_loss.lines()
-        if self._config.journals[self._journal].capabilities.numbers_events:
-            unseen = unseen or [_NOT_RECOVERED]
-        if self._comparison.is_reinstalled:
-            unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
-        if unseen:
+        found = self.findings.lines()
+        earlier = (f"not compared: {one}" for one in describe_losses(self._comparison.losses))
+        if unseen := [*self._unseen(), *earlier]:
             return [*(found or ["the topics lack no event that could be read"]), *unseen]
         return found or ["journal and topics agree"]
 
@@ -132,9 +130,8 @@ class Reanchorer(CursorReset):
         self.require_decided()
         self._store_renumbering()
         notes = dict(self._comparison.notes)
-        has_dropped = self._drops_events and self._log_loss != LogLoss()
-        if has_dropped or self._comparison.is_reinstalled:
-            notes |= given_up_note(time.time_ns() // 1_000_000)
+        if self._unseen() or self._skips_rows():
+            notes |= given_up_note(LossCause.REANCHOR, time.time_ns() // 1_000_000)
         self._begin(notes)
         if self._reads_log:
             open_installer(self._config, self._journal).accept_log_gap()
@@ -151,6 +148,20 @@ class Reanchorer(CursorReset):
     def close(self) -> None:
         """Delete the temporary index."""
         self._comparison.close()
+
+    def _unseen(self) -> list[str]:
+        """Describe the events that this re-anchoring cannot read."""
+        unseen = self._log_loss.lines()
+        if self._config.journals[self._journal].capabilities.numbers_events:
+            unseen = unseen or [_NOT_RECOVERED]
+        if self._comparison.is_reinstalled:
+            unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
+        return unseen
+
+    def _skips_rows(self) -> bool:
+        """Return whether the operator has decided to skip rows that may be unpublished."""
+        unknown = map(self.findings.count, (Difference.UNKNOWN, Difference.UNKNOWN_AGE))
+        return self._if_unknown == "skip" and any((*unknown, self._comparison.uncertain))
 
     def _store_renumbering(self) -> None:
         numbers = self._comparison.renumbering

@@ -3,6 +3,8 @@
 The cursors of a sealed journal move to the start of its new replication slot.
 """
 
+import time
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
@@ -11,10 +13,13 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.digest import RowDigests
+from bridge.envelope.given_up import LossCause
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import OutboundRecord
 from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.registry import open_journal
+from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import cut_over_of, read_parked
 from bridge.ops.audit.journal_rows import own_source
@@ -24,6 +29,7 @@ from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.ops.cursors.show import journal_topics, read_cursors
 from bridge.ops.reanchor.seal import seal_of
 from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.shard.loss_notes import LossNotes
 
 __all__ = ["SameHistoryReanchorer"]
 
@@ -107,7 +113,14 @@ class SameHistoryReanchorer:
             identity = self._fresh_identity(adopted)
             moved = replace(adopted, owner=owner, identity=identity, last_events=None)
             change = partial(self._moved, expected=cursor, moved=moved)
-            commit_fenced(self._config, self._journal, cursor.shard, self._brokers, change)
+            notes = self._loss_notes() if cursor.shard == 0 else ()
+            commit_fenced(self._config, self._journal, cursor.shard, self._brokers, change, notes)
+
+    def _loss_notes(self) -> Sequence[OutboundRecord]:
+        notes = LossNotes((parked_topic_name(self._config.app, self._journal), 0))
+        if self.caveat:
+            notes.add(LossCause.REANCHOR, time.time_ns() // 1_000_000)
+        return notes.records()
 
     def _check(self) -> None:
         """Check every cursor against the database."""

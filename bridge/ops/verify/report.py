@@ -5,6 +5,8 @@ from dataclasses import asdict, dataclass
 from enum import Enum
 from typing import Any, Literal
 
+from bridge.envelope.given_up import Losses
+
 __all__ = ["EXAMPLES", "NOT_COMPARED", "Example", "FindingKind", "Report", "ReportedFindings"]
 
 EXAMPLES = 10
@@ -97,7 +99,7 @@ class Report:
         records: the committed records in all its topics.
         compared: the records whose content matches their row.
         paired: the records that have a row, whatever their content.
-        given_up_at_ms: when a re-anchoring last went on without events that it could not read.
+        losses: why the topics may lack events that have no row to compare.
     """
 
     def __init__(
@@ -112,7 +114,7 @@ class Report:
         self.buckets = buckets
         self.keys_only = keys_only
         self.compared = self.paired = 0
-        self.given_up_at_ms: int | None = None
+        self.losses: Losses = {}
         self._reported = reported
         self.rows = 0
         self.records = 0
@@ -141,16 +143,19 @@ class Report:
     def complete(self) -> bool:
         """True when there was something to compare, and nothing was left out."""
         whole = self.buckets == 1 and not self.keys_only and not self.not_compared
-        return whole and self.given_up_at_ms is None and self.result != "nothing_compared"
+        return whole and not self.losses and self.result != "nothing_compared"
 
     def coverage(self) -> dict[str, Any]:
         """Return the ``coverage`` object of the JSON output."""
+        given_up = {cause.key: at_ms for cause, at_ms in self.losses.items()}
+        latest = max(filter(None, given_up.values()), default=None)
         return {
             "complete": self.complete,
             "keys_only": self.keys_only,
             "compared": self.compared,
             "not_compared": {kind.key: count for kind, count in self.not_compared.items()},
-            **({} if self.given_up_at_ms is None else {"given_up_at_ms": self.given_up_at_ms}),
+            **({"given_up": given_up} if given_up else {}),
+            **({} if latest is None else {"given_up_at_ms": latest}),
         }
 
     def add(self, kind: FindingKind, example: Example) -> None:

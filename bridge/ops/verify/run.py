@@ -31,13 +31,13 @@ from itertools import chain
 
 from bridge.config import Config
 from bridge.core.model.partitioners import java_hash
-from bridge.envelope.given_up import given_up_at_ms
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import topic_names
 from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.later_records import read_journal_records
+from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.numbered_source import NumberedSource
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
@@ -112,9 +112,9 @@ def verify(
     captured = capture_offsets(config, journal, brokers)
     buckets = bucket_count(sample, captured.partitions.values())
     report = Report(journal, buckets=buckets, keys_only=keys_only)
-    report.given_up_at_ms = given_up_at_ms(captured.parked.notes)
     selection = Selection(random.randrange(buckets), buckets)
     compare(config, brokers, captured, selection, report, progress)
+    report.losses = known_losses(config, journal, captured.parked)
     return report
 
 

@@ -6,6 +6,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 
+from bridge.ops.audit.losses import describe_losses
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.watch import Round
 
@@ -61,9 +62,7 @@ def _not_compared(report: Report) -> str:
         parts.append("older events")
     if report.keys_only:
         parts.append("payloads, types and times")
-    if report.given_up_at_ms is not None:
-        when = datetime.fromtimestamp(report.given_up_at_ms / 1000, UTC)
-        parts.append(f"any events that the re-anchor of {when:%Y-%m-%d %H:%M} UTC has given up")
+    parts += describe_losses(report.losses)
     return f"; not compared: {', '.join(parts)}" if parts else ""
 
 
@@ -76,7 +75,7 @@ def _verdict(report: Report) -> str:
         verdict = "journal and topics agree"
     elif report.keys_only:
         verdict = "no difference in keys and order"
-    elif report.given_up_at_ms is not None:
+    elif report.losses or report.count(FindingKind.UNIDENTIFIED):  # such a row may be lost
         verdict = f"no difference in the {report.compared:,} records that were compared"
     else:
         verdict = f"journal and topics agree in the {report.compared:,} records that were compared"

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Self
 
 from bridge.config import Config
-from bridge.envelope.given_up import given_up_at_ms
 from bridge.journals.registry import purged_keys
 from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.incremental import Candidates, IncrementalCheck
@@ -94,7 +94,7 @@ class VerifyWatcher:
             buckets = bucket_count(self._sample, captured.partitions.values())
             bucket = (self._first + self._rounds) % buckets
         report = Report(self._journal, self._reported, buckets, keys_only=self._keys_only)
-        report.given_up_at_ms = given_up_at_ms(captured.parked.notes)
+        report.losses = known_losses(self._config, self._journal, captured.parked)
         if buckets != 1:
             self._incremental.run(captured, purged, report, self._candidates, self._progress)
         selection = self._candidates.with_bucket(bucket, buckets)

@@ -5,9 +5,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from bridge.core.model.positions import BackfillPosition, BinlogPosition
+from bridge.core.model.positions import BackfillPosition, BinlogPosition, WatermarkPosition
 from bridge.core.model.rows import RowKey
 from bridge.core.relay.accumulator import ParkingCounts
+from bridge.core.relay.batching import Batch, BatchStep
 from bridge.core.relay.effects import (
     Attached,
     AttachJournal,
@@ -28,6 +29,7 @@ from bridge.core.relay.effects import (
     WaitUntil,
 )
 from bridge.core.relay.machine import Phase, RelayMachine
+from bridge.envelope.given_up import LossCause
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.journals.shared.witness import NO_TIMELINE
@@ -160,6 +162,7 @@ class RelayDriver:
                 case Stop():
                     if effect.error is not None:
                         raise effect.error
+                    self._commit_notes()
                     return
                 case WaitUntil():
                     self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is not a stall
@@ -170,6 +173,19 @@ class RelayDriver:
                     began_ms = self._clock_ms()
                     outcome = self._publisher.perform(effect, partial(self._prefetch, thread))
                     self._receive(effect, outcome, self._clock_ms() - began_ms)
+
+    def _commit_notes(self) -> None:
+        """Commit the notes of last pages that had nothing to publish, if the run has caught up.
+
+        The cursor stays before those pages, so after a failure the next run notes them again.
+        """
+        if self._stopping or not self._publisher.losses.are_pending:
+            return
+        if (cursor := self._machine.cursor) is not None:
+            effect: Publish[OutboundRecord]
+            effect = Publish(Batch((BatchStep(None, cursor.position, None),)), cursor)
+            if isinstance(outcome := self._publisher.perform(effect, lambda: None), Failed):
+                self._log_failure(effect, outcome)
 
     def _prefetch(self, thread: _ReaderThread) -> None:
         self._take_outcomes(wait_ms=0)
@@ -205,10 +221,7 @@ class RelayDriver:
             self._note_attachment(isinstance(outcome, Attached))
         match effect, outcome:
             case _, Failed():
-                self._log.warning(
-                    "failed", during=type(effect).__name__, verdict=outcome.verdict.name,
-                    code=outcome.error.code, error=outcome.error.what,
-                )  # fmt: skip
+                self._log_failure(effect, outcome)
                 self._alarm_if_fenced_often(outcome)
                 self._note_failure(outcome.error.detached())
                 publishing = isinstance(effect, Publish)
@@ -234,6 +247,12 @@ class RelayDriver:
                     self.report = replace(self.report, claimed=True)
             case _:
                 pass
+
+    def _log_failure(self, effect: Effect[OutboundRecord], failure: Failed) -> None:
+        self._log.warning(
+            "failed", during=type(effect).__name__, verdict=failure.verdict.name,
+            code=failure.error.code, error=failure.error.what,
+        )  # fmt: skip
 
     def _reclassified(self, failure: Failed) -> Failed:
         """Decide about the errors that mean a wrong set-up at the start, and an outage later."""
@@ -300,14 +319,23 @@ class RelayDriver:
 
     def _report_left_out(self, page: PageRead[OutboundRecord]) -> None:
         """Report before the cursor passes the rows: a crash may repeat a report, but lose none."""
+        note = partial(self._publisher.losses.add, at_ms=page.read_at_ms)
         if page.missing:
+            note(LossCause.BACKFILL)
             self._log.error("backfill_rows_missing", rows=page.missing)
             self._observer.rows_missing(self._shard, page.missing)
         if keys := [*page.repeated, *self._machine.accumulator.take_repeated()]:
             self._log.warning("keys_repeated", rows=len(keys), first=_first_keys(keys))
+            cursor = self._machine.cursor
+            if not (cursor and cursor.resharding):  # a re-anchor reads parked rows again
+                note(LossCause.REPEATED_KEY)
         if skipped := page.without_topic:
             self._log.warning("rows_without_topic", rows=len(skipped), first=_first_keys(skipped))
             self._observer.rows_without_topic(self._shard, len(skipped))
+            note(LossCause.NO_TOPIC)
+        window = page.window
+        if isinstance(window, WatermarkPosition) and any(one.given_up for one in window.finds):
+            note(LossCause.EXPIRED)
 
     def _report_stall(self) -> None:
         stalled = self._machine.stats.stalled

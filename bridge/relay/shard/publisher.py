@@ -26,6 +26,7 @@ from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import resumed_header
 from bridge.errors import BridgeError, FencedError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
+from bridge.relay.shard.loss_notes import LossNotes
 from bridge.relay.shard.ports import (
     CursorStore,
     Ownership,
@@ -81,6 +82,9 @@ class ShardPublisher:
         recovery: recovers the transactions of earlier producers.
         ownership: None without a group; then a rival is detected by its cursors.
         heads: None for orderings that publish no heads.
+
+    Attributes:
+        losses: the notes that go into the next transaction.
     """
 
     def __init__(
@@ -95,6 +99,7 @@ class ShardPublisher:
         heads: HeadsOutput | None = None,
     ) -> None:
         self.publisher = publisher
+        self.losses = LossNotes(recovery.scope.parked_partition)
         self._recovery = recovery
         self._resumed: TransactionId | None = None
         self._is_first = False
@@ -226,7 +231,7 @@ class ShardPublisher:
             if late or self._hurried:
                 break
         heads = () if self._heads is None else self._heads.records.after(steps[:sent])
-        if failure := writer.send([*heads, *self._recovery.probes()]):
+        if failure := writer.send([*heads, *self.losses.records(), *self._recovery.probes()]):
             return failure
         taken = rows_taken(steps[:sent])
         cursor = effect.cursor.moved(steps[sent - 1].position, taken, self._runtime.wall_ms())
@@ -242,6 +247,7 @@ class ShardPublisher:
         if failure:
             return failure
         self._is_first = False
+        self.losses.committed()
         return Published(sent, cursor)
 
     def _confirm_fencing(self, effect: ConfirmFencing) -> Superseded | Failed:

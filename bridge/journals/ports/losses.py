@@ -1,0 +1,24 @@
+"""Possible losses that only the database records, because their finder does not write to Kafka."""
+
+from collections.abc import Mapping
+from typing import Final, Protocol, runtime_checkable
+
+__all__ = ["RENAMED_KEY", "STATEMENT_KEY", "TRIGGER_REPAIRED", "RecordsLosses"]
+
+STATEMENT_KEY: Final = "events_possibly_missed"
+RENAMED_KEY: Final = "table_joined_late"
+"""Keys of a relay in `bridge_state`: the time of the latest such log event, in Unix ms."""
+
+TRIGGER_REPAIRED: Final = "trigger_repaired"
+
+
+@runtime_checkable
+class RecordsLosses(Protocol):
+    """A `JournalHealth` whose database keeps these records until `bridge uninstall`."""
+
+    def recorded_losses(self, *, has_trigger: bool) -> Mapping[str, int | None]:
+        """Return the time of each one that has occurred, by the names above; None if unknown.
+
+        Args:
+            has_trigger: the journal is read through a trigger, and not from a log.
+        """
