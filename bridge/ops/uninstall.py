@@ -1,9 +1,10 @@
 """Remove a journal's installation without destroying the only copy of an unpublished event."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 
 from bridge.config import Config
 from bridge.core.model.parking import ParkedEntity
@@ -13,9 +14,11 @@ from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_health, open_installer, open_verify_source
+from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import kafka_topics
+from bridge.kafka.factory import kafka_topics, read_parked
 from bridge.ops.cursors.show import read_cursors
+from bridge.ops.dlq.listing import summary_of
 from bridge.relay.process.outbox_purger import JournalProgress, published_by_all
 
 __all__ = ["Removal", "uninstall_journal"]
@@ -32,11 +35,13 @@ class Removal:
         objects: the database objects; none if the backend cannot list them.
         lost: describes the unpublished events that were dropped, if there were any.
         unknown: describes events that may have been lost earlier, with the log or the trigger.
+        parked: describes the parked events, or why they cannot be counted; None if there are none.
     """
 
     objects: list[str]
     lost: str | None
     unknown: str | None = None
+    parked: str | None = None
 
 
 def uninstall_journal(
@@ -55,7 +60,7 @@ def uninstall_journal(
         log = "binary log" if has_binlog else "replication slot"
         at_risk: str | None = f"any unpublished events that only the {log} held"
     elif has_binlog:
-        at_risk = _at_risk_in_binlog(installer, position)
+        at_risk = _at_risk_in_binlog(config, name, position)
     else:
         at_risk = _at_risk(config, name, installer)
     if at_risk and not drop_events:
@@ -68,7 +73,27 @@ def uninstall_journal(
         unknown = _missed_by_trigger(installer)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
-    return Removal([one for one in before if one not in after], at_risk, unknown)
+    removed = [one for one in before if one not in after]
+    may_have_run = removed or not config.journals[name].capabilities.has_commit_order
+    parked = _parked_events(config, name) if may_have_run else None
+    return Removal(removed, at_risk, unknown, parked)
+
+
+def _parked_events(config: Config, name: str) -> str | None:
+    try:
+        count = summary_of(read_parked(config, name, kafka_topics(config))).events
+    except BridgeError as e:
+        return f"cannot know whether events are parked ({e.what}); `bridge dlq list` shows them"
+    if not count:
+        return None
+    source = "whose rows the journal still has"
+    if config.journals[name].capabilities.numbers_events:
+        source = "that have a complete copy there"
+    return (
+        f"{_events(count)} parked and not published; `bridge dlq list` shows them. Their dead "
+        f"letters stay in topic {dead_letter_topic_name(config.app, name)}. After a new `bridge "
+        f"init` and `bridge cursors reanchor`, `bridge dlq replay` publishes those {source}"
+    )
 
 
 def _published_position(config: Config, name: str) -> Position | None:
@@ -78,13 +103,40 @@ def _published_position(config: Config, name: str) -> Position | None:
     return None
 
 
-def _at_risk_in_binlog(installer: Installer, position: Position | None) -> str | None:
+def _at_risk_in_binlog(config: Config, name: str, position: Position | None) -> str | None:
     """Do as `_at_risk`, but from the cursor at once: the log before it may span weeks."""
     try:
-        count = installer.only_in_log(position)
+        return _describe(config, name, lambda one: open_installer(one, name).only_in_log(position))
     except (SetupError, OperatorError) as e:
         return f"any unpublished events, which cannot be counted ({e.what})"
-    return f"the only copy of {_events(count)} not known to be published" if count else None
+
+
+def _describe(config: Config, name: str, count: Callable[[Config], int]) -> str | None:
+    """Describe the events that a new installation would not find; None if there are none.
+
+    Args:
+        count: counts them under a configuration. A row that is marked as sent counts as deleted.
+    """
+    journal = config.journals[name]
+    if not (total := count(config)):
+        return None
+    if journal.ordering == "wal" and journal.numbers_events:  # the table was not searched
+        return f"{_events(total)} not known to be published, of which the table may have no row"
+    deleted = count(_without_mark(config, name)) if journal.effective_layout.sent else total
+    parts = [f"the only copy of {_events(deleted)} not known to be published"] if deleted else []
+    if total > deleted:
+        parts.append(
+            f"{_events(total - deleted)} that bridge is not known to have published; their rows "
+            "stay in the table, but are marked as sent, so a new installation leaves them out"
+        )
+    return ", and ".join(parts)
+
+
+def _without_mark(config: Config, name: str) -> Config:
+    journal = config.journals[name]
+    columns = journal.columns and journal.columns.model_copy(update={"sent": False})
+    journals = {**config.journals, name: journal.model_copy(update={"columns": columns})}
+    return config.model_copy(update={"journals": journals})
 
 
 def _lost_earlier(installer: Installer, position: Position | None) -> str | None:
@@ -110,7 +162,7 @@ def _missed_by_trigger(installer: Installer) -> str | None:
 def _at_risk(config: Config, name: str, installer: Installer) -> str | None:
     """Describe the events that only the installation holds and that may be unpublished."""
     try:
-        count = _only_copies(config, name, installer, None)
+        count = _only_copies(config, name, None)
     except (SetupError, OperatorError) as e:
         if not _may_hold_events(config, name, installer):
             return None
@@ -119,20 +171,17 @@ def _at_risk(config: Config, name: str, installer: Installer) -> str | None:
         return None
     # Kafka is needed only now: published events are kept for a while.
     try:
-        if progress := _progress(config, name):
-            count = _only_copies(config, name, installer, progress)
+        progress = _progress(config, name)
+        return _describe(config, name, partial(_only_copies, name=name, progress=progress))
     except BridgeError as e:
-        return f"the only copy of {_events(count)} that may be unpublished ({e.what})"
-    return f"the only copy of {_events(count)} not known to be published" if count else None
+        return f"{_events(count)} that may be unpublished, and that the table may lack ({e.what})"
 
 
-def _only_copies(
-    config: Config, name: str, installer: Installer, progress: JournalProgress | None
-) -> int:
+def _only_copies(config: Config, name: str, progress: JournalProgress | None) -> int:
     """Count the events after `progress`, or parked, whose rows the application has deleted."""
     cursor = progress.cursor if progress else None
     if config.journals[name].install != "outbox":
-        return installer.only_in_log(cursor.position if cursor else None)
+        return open_installer(config, name).only_in_log(cursor.position if cursor else None)
     with closing(open_health(config, name)) as health:
         if (outbox := health.outbox(1)) is None or not outbox.rows:
             return 0

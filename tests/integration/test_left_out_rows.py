@@ -26,6 +26,12 @@ def _logged(stage, event):
     return [json.loads(line) for line in end.err.splitlines() if f'"{event}"' in line]
 
 
+def _given_up(stage):
+    """Return the causes that `verify` names, and assert that it claims no agreement."""
+    assert "agree" not in stage.bridge.end_of_call("verify").out
+    return list(stage.bridge.end_of_call("verify", "--json").json["coverage"]["given_up"])
+
+
 def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
     stage.sql(
         "CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype varchar(9),"
@@ -43,6 +49,9 @@ def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
     parked = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
     assert {one["persistence_id"] for one in parked if "no topic" in one["reason"]} == {"o4", "o5"}
     assert stage.verified() == {"parked": len(parked), "compared": 3}
+    assert _given_up(stage) == ["backfill_rows_missing"]
+    said = stage.bridge.call("uninstall", "--drop-events")
+    assert f"{len(parked)} events parked and not published" in said
 
 
 @pytest.mark.parametrize("stage", ["postgres"], indirect=True)
@@ -55,6 +64,7 @@ def test_without_the_keys_for_a_poller_a_row_without_a_topic_is_reported_and_hol
     [line] = _logged(stage, "rows_without_topic")
     assert (line["rows"], line["first"][0].partition("/")[0]) == (1, "a")
     assert stage.values() == {"a": [1]}
+    assert _given_up(stage) == ["rows_without_topic"]
 
 
 def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
@@ -75,6 +85,7 @@ def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
     [line] = _logged(stage, "keys_repeated")
     assert (line["rows"], line["first"]) == (1, ["a/1"])
     assert stage.values() == {"a": [1]}
+    assert _given_up(stage) == ["keys_repeated"]
 
 
 @pytest.mark.parametrize("stage", ["mariadb"], indirect=True)

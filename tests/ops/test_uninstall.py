@@ -78,7 +78,9 @@ def test_a_parked_event_goes_only_with_the_flag(bare_shop: Shop) -> None:
     _write_and_delete(bare_shop, 2, "NULL")
     bare_shop.relay()
     assert "the only copy of 1 event " in _refusal(bare_shop)
-    assert "dropped the only copy of 1 event " in bare_shop.bridge("uninstall", "--drop-events").out
+    said = bare_shop.bridge("uninstall", "--drop-events").out
+    assert "dropped the only copy of 1 event " in said
+    assert "1 event parked and not published" in said
 
 
 def test_events_that_another_app_has_not_published_stay(bare_shop: Shop) -> None:
@@ -103,7 +105,9 @@ def test_events_that_the_table_holds_need_no_brokers(bare_shop: Shop) -> None:
     shop = replace(bare_shop, bootstrap_servers="unused.invalid:9092")
     before = _installed(shop)
     shop.execute("INSERT INTO events VALUES ('a', 1, '{}', 'red', 1)")
-    assert "removed schema bridge_public_events" in shop.bridge("uninstall").out
+    done = shop.bridge("uninstall")
+    assert (done.code, "removed schema bridge_public_events" in done.out) == (0, True)
+    assert "cannot know whether events are parked" in done.out
     assert schema_dump(shop.url) == before
     assert shop.bridge("uninstall").out == "journal orders: uninstalled\n"
 
