@@ -22,7 +22,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     Applications can keep writing meanwhile.
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
-    from bridge.ops.install import install_journal  # noqa: PLC0415 - slow
+    from bridge.ops.install import install_journal, replace_purged_start  # noqa: PLC0415 - slow
     from bridge.ops.placement import placement  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
@@ -30,10 +30,11 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return
+    unchecked = replace_purged_start(state.config, name, installer)
     left_out = install_journal(state.config, name, installer, relay_role)
     click.echo(f"journal {name}: installed")
-    if left_out:
-        click.echo(f"journal {name}: {left_out}")
+    for remark in filter(None, (left_out, unchecked)):
+        click.echo(f"journal {name}: {remark}")
     if where := placement(state.config.journals[name], installer):
         click.echo(f"journal {name}: {where}")
 
@@ -67,6 +68,8 @@ def uninstall(
         click.echo(f"journal {name}: dropped {removal.lost}")
     if removal.unknown:
         click.echo(f"journal {name}: {removal.unknown}")
+    if removal.parked:
+        click.echo(f"journal {name}: {removal.parked}")
     click.echo(f"journal {name}: uninstalled")
 
 

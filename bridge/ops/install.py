@@ -5,14 +5,37 @@ import time
 from contextlib import closing, suppress
 
 from bridge.config import Config
-from bridge.errors import SetupError, shortened
+from bridge.core.model.cursor import furthest_behind
+from bridge.errors import BridgeError, SetupError, shortened
 from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.outbox_table import Marks
+from bridge.journals.ports.purgeable_start import HasPurgeableStart
 from bridge.journals.registry import open_outbox_table
+from bridge.kafka.factory import kafka_topics
 from bridge.layouts import SentMark
+from bridge.ops.cursors.show import read_cursors
 from bridge.relay.take_over import PollerNote, mark_of
 
-__all__ = ["install_journal"]
+__all__ = ["install_journal", "replace_purged_start"]
+
+
+def replace_purged_start(config: Config, name: str, installer: Installer) -> str | None:
+    """Make the next `install` set a new start if the log after the cursors is purged.
+
+    Returns a remark if that is unknown. The brokers are needed only once the start is purged.
+    """
+    if not isinstance(installer, HasPurgeableStart) or not installer.is_start_purged():
+        return None
+    try:
+        cursors = [one.cursor for one in read_cursors(config, name, kafka_topics(config))]
+    except BridgeError as e:
+        return (
+            f"cannot know whether the binary log was purged beyond the cursors ({e.what}); if a "
+            "relay stops with log-lost, run `bridge init` again"
+        )
+    slowest = furthest_behind(cursors)
+    installer.replace_start_if_purged(slowest.position if slowest else None)
+    return None
 
 
 def install_journal(

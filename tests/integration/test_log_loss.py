@@ -122,7 +122,8 @@ def test_a_gap_is_named_and_is_refused_if_an_event_store_deletes_rows(outbox):
     outbox.bridge.call("init")
     shown = outbox.bridge.call(*_REANCHOR)
     assert ("not compared" in shown, "agree" in shown) == (True, False)
-    assert "given_up_at_ms" not in _coverage(outbox)
+    assert "agree" not in outbox.bridge.call("verify")
+    assert "given_up_at_ms" in _coverage(outbox)
     _append(outbox, 4)
     outbox.sql("DELETE FROM events WHERE sequence_nr IN (1, 4)")
     _lose_the_log(outbox)
@@ -237,6 +238,23 @@ def test_a_row_with_an_id_from_before_the_start_is_old(outbox):
     outbox.bridge.call(*_REANCHOR, "--drop-events")
     assert outbox.values() == {"a": [2]}
     assert outbox.verified() == {"before_start": 1, "compared": 1}
+
+
+@_ON_BINLOG
+def test_init_sets_a_new_start_only_if_the_log_after_the_cursor_is_purged(outbox):
+    outbox.configure()
+    outbox.bridge.call("init")
+    outbox.write("a", 1)
+    outbox.mysql.run("FLUSH BINARY LOGS")
+    outbox.write("a", 2)
+    outbox.drain()
+    wait_until(lambda: _keeps_one_file(outbox.mysql), 60, "the older files are purged")
+    assert "are lost" not in outbox.bridge.end_of_run("init").err
+    outbox.write("a", 3)
+    _lose_the_log(outbox)
+    assert "are lost, unless" in outbox.bridge.end_of_run("init").err
+    outbox.bridge.call(*_REANCHOR, "--drop-events")
+    assert outbox.values() == {"a": [1, 2, 3]}
 
 
 def _renew_the_log(outbox):

@@ -2,10 +2,11 @@
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition, Position
-from bridge.errors import OperatorError
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.mysql.binlog.deleted_events import DeletedEvents
 from bridge.journals.mysql.binlog.gaps import SkippedEntries, recorded_gap
 from bridge.journals.mysql.binlog.gtid_range import end_now, oldest_retained
+from bridge.journals.mysql.binlog.numbered_start import numbering_of, request_start
 from bridge.journals.mysql.binlog.reset_detector import require_same_log
 from bridge.journals.mysql.binlog.start import PURGED, is_available, start_position
 from bridge.journals.mysql.db.catalog import engine_of
@@ -38,6 +39,31 @@ class BinlogInstaller(MysqlInstaller):
         with self._connection() as (session, _):
             gap = recorded_gap(session, self._relay)
             return log_start_record(read_state(session, *self._relay), gap.why if gap else None)
+
+    def is_start_purged(self) -> bool:
+        """Implement `HasPurgeableStart`. With sequence numbers, `install` needs no cursor."""
+        if not self._table.numbers_events:
+            return False
+        with self._connection() as (session, _):
+            if (began := self._began(session)) is None:
+                return False
+            try:
+                require_same_log(session, self._relay, self._table.table)
+                return not began.covers(oldest_retained(session))
+            except (OperatorError, SetupError):  # `install` handles or reports the cause
+                return False
+
+    def replace_start_if_purged(self, position: Position | None) -> None:
+        """Implement `HasPurgeableStart`."""
+        with self._connection() as (session, _):
+            if (numbering := numbering_of(session, self._relay)) is None:
+                return
+            if isinstance(position, BinlogPosition):
+                is_replaced = position.last_number < numbering.last
+                if is_replaced or position.taken.covers(oldest_retained(session)):
+                    return
+            refuse(check_primary(session))
+            request_start(session, self._relay, PURGED)
 
     def only_in_log(self, position: Position | None) -> int:
         with self._connection() as (session, ddl):
