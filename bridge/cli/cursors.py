@@ -38,7 +38,7 @@ def cursors() -> None:
 def show(state: CliState, journal: str | None, as_json: bool) -> None:
     """Print the last committed cursor of each shard."""
     from bridge.kafka.factory import kafka_topics
-    from bridge.ops.cursors.show import cursor_json, cursor_lines, read_cursors
+    from bridge.ops.cursors.show import backfills_by_id, cursor_json, cursor_lines, read_cursors
     from bridge.ops.text import printable
 
     topics = kafka_topics(state.config)
@@ -48,11 +48,12 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
         click.echo(json.dumps(shown, indent=2))
         return
     for name, cursors in found.items():
+        by_id = backfills_by_id(state.config.journals[name])
         if not cursors:
             click.echo(f"journal {name}: no cursor, no relay has committed yet")
         for one in cursors:
             click.echo(f"journal {name}, shard {one.cursor.shard} of {one.cursor.shards}")
-            for label, value in cursor_lines(one):
+            for label, value in cursor_lines(one, by_id=by_id):
                 click.echo(f"  {label:12}{printable(value)}")
 
 

@@ -5,8 +5,9 @@ from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from bridge.config import Config
+from bridge.config import Config, Journal
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity, furthest_behind
+from bridge.core.model.positions import BackfillPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.kafka.admin.topic_identity import possible_tag_topics, require_empty_topics
@@ -18,10 +19,12 @@ from bridge.relay.process.takeover_check import confirmed_mismatch
 from bridge.relay.take_over import TakeOver
 
 __all__ = [
+    "backfills_by_id",
     "cursor_json",
     "cursor_lines",
     "identity_mismatch",
     "journal_topics",
+    "position_text",
     "read_cursors",
     "read_cursors_or_fail",
     "slowest_cursor",
@@ -137,11 +140,25 @@ def _routing_json(routing: Routing) -> dict[str, Any]:
     }
 
 
-def cursor_lines(found: CommittedCursor) -> Iterator[tuple[str, str]]:
+def backfills_by_id(journal: Journal) -> bool:
+    """Return whether ``columns.id`` takes the place of the time in the backfill's order."""
+    layout = journal.effective_layout
+    return layout.id is not None and (
+        layout.sequence_nr is None or journal.database == "postgresql"
+    )
+
+
+def position_text(position: Position, *, by_id: bool) -> str:
+    """Format a position for the terminal; `by_id` is the result of `backfills_by_id`."""
+    is_by_id = by_id and isinstance(position, BackfillPosition) and not position.by_entity
+    return str(position).replace("by time", "by id", 1) if is_by_id else str(position)
+
+
+def cursor_lines(found: CommittedCursor, *, by_id: bool = False) -> Iterator[tuple[str, str]]:
     """Yield a (label, value) pair for each part of a cursor."""
     cursor, identity = found.cursor, found.cursor.identity
-    yield "position", str(cursor.position)
-    yield "origin", str(cursor.origin)
+    yield "position", position_text(cursor.position, by_id=by_id)
+    yield "origin", position_text(cursor.origin, by_id=by_id)
     yield "rows", f"{cursor.rows} read from the journal since the origin"
     yield "committed", f"{_iso_time(cursor.committed_at_ms)}, offset {found.offset}"
     yield "owner", cursor.owner

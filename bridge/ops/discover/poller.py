@@ -52,7 +52,8 @@ def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Gues
         return Guess(False, reason, True)
     (column, value), *others = marks
     sent = _sent_rows(table, column, value)
-    reason = f"marked rows are never published ({sum(sent)} of {len(sent)} sampled)"
+    seen = f"{sum(sent)} of the {len(sent)} sampled rows" if any(sent) else "no sampled row"
+    reason = f"rows that have this mark at `bridge init` are not published (found in {seen})"
     if column in status_columns(table):
         rest = [one for one in table.statuses(column) if one not in value[column]]
         reason += f"; rows with {', '.join(rest[:_LISTED]) or 'any other value'} are published"

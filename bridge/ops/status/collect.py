@@ -35,6 +35,7 @@ from bridge.kafka.factory import (
 )
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.cursors.show import (
+    backfills_by_id,
     identity_mismatch,
     read_cursors,
     read_cursors_or_fail,
@@ -85,6 +86,7 @@ class JournalStatus:
         lost_events: the latest loss that an automatic re-anchoring has found.
         problems: conditions that stop the relay until an operator acts.
         failure: the error that interrupted the queries of the journal.
+        backfills_by_id: ``columns.id`` orders the backfill.
     """
 
     journal: str
@@ -107,6 +109,7 @@ class JournalStatus:
     lost_events: LostEvents | None = None
     problems: tuple[str, ...] = ()
     failure: BridgeError | None = None
+    backfills_by_id: bool = False
 
     @property
     def exit_code(self) -> int:
@@ -212,6 +215,7 @@ class _Collector:
             pause=next(iter(pause_store(self._config, self._journal).active()), None),
             problems=tuple(self._problems),
             failure=failure,
+            backfills_by_id=backfills_by_id(settings),
         )
 
     def _cursors(self, topics: KafkaTopics) -> list[CommittedCursor]:

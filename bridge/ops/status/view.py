@@ -8,7 +8,7 @@ from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
 from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
-from bridge.ops.cursors.show import cursor_json, cursor_lines
+from bridge.ops.cursors.show import cursor_json, cursor_lines, position_text
 from bridge.ops.dlq.listing import ParkedSummary
 from bridge.ops.status.collect import BYPASSED_LIMIT, JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
@@ -72,11 +72,12 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
     if status.cursor is None:
         yield "cursor", "none: no relay has committed yet" if not status.problems else "none"
     else:
-        yield from cursor_lines(status.cursor)
+        yield from cursor_lines(status.cursor, by_id=status.backfills_by_id)
         since_s = (now_ms - status.cursor.cursor.committed_at_ms) / 1000
         yield "cursor age", age(since_s)
     for one in status.shards if len(status.shards) > 1 else ():
-        yield f"shard {one.cursor.shard}", f"{one.cursor.owner}, {one.cursor.position}"
+        at = position_text(one.cursor.position, by_id=status.backfills_by_id)
+        yield f"shard {one.cursor.shard}", f"{one.cursor.owner}, {at}"
     yield from _relay_lines(status, now_ms)
     if status.lag is not None:
         yield "lag", _lag_text(status.lag, now_ms)
