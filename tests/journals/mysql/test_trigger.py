@@ -1,6 +1,7 @@
 """Odd values, column types and migrations on MariaDB and MySQL."""
 
 import json
+import re
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +21,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling import verify
 from bridge.journals.mysql.polling.health import MysqlHealth
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.journals.mysql.polling.verify import MysqlSource
 from bridge.journals.shared.factories import SqlTarget
 from bridge.layouts import THIRD_PARTY_LAYOUTS, TagColumn
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
@@ -383,3 +385,37 @@ def test_numbers_continue_after_an_upgrade_of_an_empty_outbox(outbox_table: _Out
     outbox_table.installer().install(None)
     outbox_table.write(3)
     assert outbox_table.relayed(reading) == [(3, 3)]
+
+
+@pytest.mark.extended
+def test_a_trigger_of_format_3_is_replaced_by_one_that_notes_repeated_rows(
+    outbox_table: _OutboxTable,
+) -> None:
+    installer = outbox_table.installer()
+    (create,) = (one for one in installer.plan(None) if one.startswith("CREATE TRIGGER"))
+    installer.install(None)
+    format_3 = re.sub(
+        r"BEGIN\s+DECLARE bridge_repeated.*?earlier event'\);\s+END",
+        "BEGIN END",
+        create,
+        flags=re.S,
+    )
+    outbox_table.run("DROP TRIGGER bridge_outbox_copy")
+    outbox_table.run("DELETE FROM bridge_state WHERE `key` LIKE 'triggers %%'")
+    outbox_table.run(format_3.replace("%", "%%"))
+    outbox_table.write(1)
+    reading = Reading(outbox_table)
+    assert outbox_table.relayed(reading) == [(1, 1)]
+    assert "without a report" in str(installer.inspect().warnings)
+    outbox_table.table = replace(outbox_table.table, delete_after_ms=0)
+    assert "would delete that row" in str(outbox_table.installer().inspect().errors)
+
+    installer.install(None)
+    assert "without a report" not in str(outbox_table.installer().inspect().findings)
+    outbox_table.write(1, 1, 2)
+    with closing(MysqlSource(outbox_table.url, outbox_table.table, None)) as source:
+        assert {row.persistence_id for row in source.rows()} == {b"a"}
+    page = reading.page()
+    assert ([row.payload for row in page.rows], page.repeated) == ([b"2"], [("a", 1), ("a", 1)])
+    reading.restart()
+    assert {pid for pid, _ in reading.recent} == {"a"}

@@ -157,6 +157,9 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         may_go = load(_FILE, "may_go").format(
             is_event=row.is_event, is_old=self._is_old(row, found), id=row.persistence_id
         )
+        if self._logged is None:
+            repeat_key = load("trigger", "repeat_key").format(key=row.event_key)
+            may_go += f" AND {load(_FILE, 'not_repeated').format(repeat_key=repeat_key)}"
         parts = {
             "key": row.listed_key,
             "is_sent": row.is_sent,

@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
@@ -25,6 +25,7 @@ from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
 from bridge.journals.mysql.polling.outbox import MysqlPurgedEvents
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.mysql.setup.older_rows import require_same_columns, reserved
+from bridge.journals.mysql.setup.trigger_definitions import REPEATED
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
@@ -194,7 +195,11 @@ class MysqlDatabase:
         params = {"up_to": up_to, "limit": limit}
         found = live.session.rows(live.sql.get("read", "recent"), params)
         self._last_row = found[0] if found else None
-        return [RowKey(pid, nr) for id_, pid, nr in reversed(found) if id_ not in left_out]
+        return [
+            RowKey(pid, nr)
+            for id_, pid, nr in reversed(found)
+            if id_ not in left_out and pid != REPEATED
+        ]
 
     def make_durable(self) -> str | None:
         session = self._live().session
@@ -206,6 +211,17 @@ class MysqlDatabase:
         """Return a new filter for events that were purged before; valid for this connection."""
         live = self._live()
         return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql))
+
+    def without_repeats(self, page: Page) -> Page:
+        """Replace the rows that stand for repeated rows by the keys of the earlier events."""
+        ids = [row.place[0] for row in page.rows if row.persistence_id == REPEATED]
+        if not (ids and self._table.has_keys):
+            return page
+        live = self._live()
+        found = live.session.rows(live.sql.get("read", "repeated"), {"ids": json.dumps(ids)})
+        keys = {id_: RowKey(pid, number) for id_, pid, number in found}
+        rows = [row for row in page.rows if row.place[0] not in keys]
+        return replace(page, rows=rows, repeated=[*page.repeated, *keys.values()])
 
     def take_fence(self) -> MysqlHorizon | None:
         live = self._live()

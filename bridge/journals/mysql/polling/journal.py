@@ -39,7 +39,8 @@ class _OutboxJournal(GapsJournal):
     def read(self, position: Position, *, settle: bool) -> Page:
         if not isinstance(position, BackfillPosition):
             page = super().read(position, settle=settle)
-            return self._duplicates.filtered(page) if self._duplicates else page
+            page = self._duplicates.filtered(page) if self._duplicates else page
+            return self._database.without_repeats(page)
         rows, more = self._database.read_backfill(position, self._limits)
         log = self._database.make_durable() if rows else None
         end: Position = position.after_row(rows[-1].place) if more else GapsPosition(0)

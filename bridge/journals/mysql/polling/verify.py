@@ -15,6 +15,7 @@ from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
 from bridge.journals.mysql.setup.older_rows import reserved
+from bridge.journals.mysql.setup.trigger_definitions import REPEATED
 from bridge.journals.mysql.setup.unnumbered_events import all_have_keys
 from bridge.journals.ports.verify import (
     Numbers,
@@ -231,7 +232,7 @@ class MysqlSource(SqlSource):
         parts["reserved"] = str(reserved(state))
         listed = all_have_keys(self._session, self._table, state)
         yield from ((*row[:-1], row[-1] or not listed) for row in stream("unnumbered"))
-        yield from stream("unnumbered_copies")
+        yield from (row for row in stream("unnumbered_copies") if row[0] != REPEATED)
 
     def _statement(self, name: str, entities: Sequence[str] | None, **parts: str) -> str:
         chosen = dict.fromkeys(_AMONG, "TRUE") if entities is None else _AMONG

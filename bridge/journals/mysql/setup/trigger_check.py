@@ -14,11 +14,13 @@ from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, STATE_TABLE, Mysq
 from bridge.journals.mysql.setup.trigger_definitions import (
     FORMAT_3_HANDLER,
     FORMAT_LABEL,
+    REPEATED,
     UNCOPIED,
     definitions,
 )
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.interruptions import RESTORE_TRIGGER
+from bridge.journals.shared.repeated_rows import hides_repeats
 
 __all__ = ["Installed", "Triggers", "has_uncopied"]
 
@@ -61,11 +63,17 @@ class Triggers:
     @property
     def are_current(self) -> bool:
         """Whether `init` would create the same triggers."""
-        return all(
+        return not self._hides_repeats and all(
             name in self.installed
             and self.installed[name].body.startswith(needed.label)
             and FORMAT_3_HANDLER in self.installed[name].body
             for name, needed in self.needed.items()
+        )
+
+    @property
+    def _hides_repeats(self) -> bool:
+        return self._table.has_keys and not any(
+            REPEATED in one.body for one in self.installed.values()
         )
 
     @property
@@ -127,6 +135,9 @@ class Triggers:
                     "INSERT",
                     _UPGRADE,
                 )
+        if self.needed and self._hides_repeats:
+            cleans_up = self._table.delete_after_ms is not None
+            yield hides_repeats(self._table.table, cleans_up=cleans_up)
 
     def record(self) -> None:
         """Store the triggers' creation times, unless they are stored already."""

@@ -9,15 +9,32 @@ from bridge.journals.mysql.db.catalog import MysqlColumn
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal, tagged_event
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTable, quoted
+from bridge.journals.shared.row_mapper import PROBLEM_PREFIX
 from bridge.layouts import Layout
 
-__all__ = ["FORMAT_3_HANDLER", "FORMAT_LABEL", "UNCOPIED", "Definition", "definitions"]
+__all__ = [
+    "FORMAT_3_HANDLER",
+    "FORMAT_LABEL",
+    "REPEATED",
+    "UNCOPIED",
+    "Definition",
+    "definitions",
+]
 
 FORMAT_LABEL = "bridge2_"
-"""Starts the body of a trigger of format 2 or 3."""
+"""Starts the body of a trigger of format 2 or a later one."""
 
 FORMAT_3_HANDLER = "DECLARE EXIT HANDLER FOR 1146"
-"""Only a trigger of format 3 has it."""
+"""Only a trigger of format 3 or a later one has it."""
+
+REPEATED = f"{STAND_IN_PREFIX}repeated"
+"""`persistence_id` of the outbox rows that stand for rows with the identity of an earlier event.
+
+Only a trigger of format 4 has it.
+"""
+
+_REPEAT_REASON = f"{PROBLEM_PREFIX}a row has the event id, key and payload of an earlier event"
+"""A relay of an earlier format parks such an outbox row with this reason."""
 
 UNCOPIED = f"{STAND_IN_PREFIX}uncopied"
 """`persistence_id` of the outbox rows that stand for rows which a trigger could not read."""
@@ -43,24 +60,28 @@ def definitions(
     layout, tags = table.layout, table.layout.tag_table
     if table.install is None:
         return {}
-    bodies = {INSERT_TRIGGER: _insert_body(layout, columns, collation)}
+    bodies = {INSERT_TRIGGER: _insert_body(layout, columns, collation, notes_repeats=True)}
     if tags is not None:
         tag = fragment("text", column=f"NEW.{quoted(tags.column)}")
         event = tagged_event("NEW", tags.keys)
         bodies[TAG_TRIGGER] = _body(_sql("copy_tag", tag=tag, event=event), event, tag)
+    format_2 = _insert_body(layout, columns, collation, notes_repeats=False)
+    labelled = bodies | {INSERT_TRIGGER: format_2}
     found = {}
     for name, on_table in table.triggers.items():
-        label = FORMAT_LABEL + hashlib.sha256(bodies[name].encode()).hexdigest()[:8]
+        label = FORMAT_LABEL + hashlib.sha256(labelled[name].encode()).hexdigest()[:8]
         names = {"trigger": name, "table": quoted(on_table), "label": label}
         found[name] = Definition(label, _sql("create", body=bodies[name], **names))
     return found
 
 
-def _insert_body(layout: Layout, columns: Mapping[str, MysqlColumn], collation: str) -> str:
+def _insert_body(
+    layout: Layout, columns: Mapping[str, MysqlColumn], collation: str, *, notes_repeats: bool
+) -> str:
     plain = RowExpressions(layout, columns, "NEW")
     variables = {path: f"bridge_path_{n}" for n, path in enumerate(plain.paths)}
     row = RowExpressions(layout, columns, "NEW", known=variables)
-    copy = _copy(layout, row, collation)
+    copy = _copy(layout, row, collation, _note_repeat(row) if notes_repeats else "BEGIN END")
     if not variables:
         return _body(copy, row.id_text, row.payload)
     assignments = (f"SET {name} = {plain.column(path)}" for path, name in variables.items())
@@ -69,7 +90,7 @@ def _insert_body(layout: Layout, columns: Mapping[str, MysqlColumn], collation: 
     return _sql("with_variables", variables=", ".join(variables.values()), body=body)
 
 
-def _copy(layout: Layout, row: RowExpressions, collation: str) -> str:
+def _copy(layout: Layout, row: RowExpressions, collation: str, on_repeat: str) -> str:
     # A tag table has no rows of the event yet: by this key they are found when the copy is read.
     tags = tagged_event("NEW", layout.tag_table.keys.values()) if layout.tag_table else row.tags
     kind = "numbered" if layout.sequence_nr else "identified" if layout.identity else "unnumbered"
@@ -85,10 +106,23 @@ def _copy(layout: Layout, row: RowExpressions, collation: str) -> str:
         is_event=row.is_event,
         keep_both=_keep(row.id_text, row.payload),
         number=row.number,
+        on_repeat=on_repeat,
         payload=row.payload,
         persistence_id=row.persistence_id,
         stand_in_id=row.stand_in_id,
         time=row.time,
+    )
+
+
+def _note_repeat(row: RowExpressions) -> str:
+    return _sql(
+        "note_repeat",
+        event_key=row.event_key,
+        keep_both=_keep(row.id_text, row.payload),
+        persistence_id=row.persistence_id,
+        reason=literal(_REPEAT_REASON),
+        repeat_key=_sql("repeat_key", key="bridge_repeated"),
+        repeated=literal(REPEATED),
     )
 
 

@@ -15,6 +15,10 @@ SELECT DISTINCT tag_list FROM (SELECT LEFT(CONVERT({tags} USING binary), 65536) 
 {is_event} AND {is_old} AND CONVERT({id} USING binary) NOT IN %(parked)s
 AND NOT (%(stand_ins)s AND LOCATE(%(stand_in)s, CONVERT({id} USING binary)) = 1)
 
+-- name: not_repeated
+-- A row may be unpublished if its key was repeated. LIMIT keeps this an index lookup.
+(SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL
+
 -- name: older_datetime
 -- These four compare the bare column, so that an index on it is used.
 {column} > '1970-01-02' AND {column} < UTC_TIMESTAMP(6) - INTERVAL %(age_ms)s * 1000 MICROSECOND

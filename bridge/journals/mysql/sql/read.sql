@@ -96,6 +96,14 @@ SELECT EXISTS (SELECT 1 FROM bridge_purged
 SELECT ordering, {read_id}, sequence_nr FROM {read_table}
 WHERE ordering BETWEEN 1 AND %(up_to)s ORDER BY ordering DESC LIMIT %(limit)s
 
+-- name: repeated
+-- For outbox rows that stand for repeated rows: the key of the earlier event.
+SELECT copied.ordering, copied.event_type, known.number
+FROM JSON_TABLE(%(ids)s, '$[*]' COLUMNS (id BIGINT PATH '$')) AS wanted
+STRAIGHT_JOIN bridge_outbox AS copied FORCE INDEX (PRIMARY) ON copied.ordering = wanted.id
+STRAIGHT_JOIN bridge_keys AS known ON known.event_key = LEFT(copied.payload, 16)
+ORDER BY copied.ordering
+
 -- name: highest_row
 SELECT COALESCE(MAX(ordering), 0) FROM {read_table}
 

@@ -4,6 +4,7 @@
 -- name: create
 -- The label holds the format and a digest of the body, which the catalog does not return verbatim.
 -- The outer block is format 3. It is not in the digest, so relays of format 2 accept the trigger.
+-- The same holds for `note_repeat`, which is format 4.
 -- Without `bridge_state`, this is a copy of the trigger or bridge's tables were all dropped, which relays
 -- notice. With it, a missing table may return, and an ignored row would be lost unnoticed.
 CREATE TRIGGER {trigger} AFTER INSERT ON {table} FOR EACH ROW {label}: BEGIN
@@ -70,7 +71,7 @@ IF {is_event} THEN
 -- name: copy_identified
 -- `bridge_keys` gives each event its number once, and remembers it after the copy is purged.
 IF {is_event} THEN BEGIN
-    DECLARE EXIT HANDLER FOR 1062 BEGIN END;
+    DECLARE EXIT HANDLER FOR 1062 {on_repeat};
     INSERT INTO bridge_keys (event_key) VALUES ({event_key});
     BEGIN
       DECLARE EXIT HANDLER FOR 1062 {keep_both};
@@ -79,6 +80,26 @@ IF {is_event} THEN BEGIN
               IF({has_usable_key}, {time}, NULL), {content});
     END;
   END; END IF
+
+-- name: note_repeat
+-- The row may be a new event whose id was used before. The clean-up keeps it for its repeat key,
+-- and relays report the outbox row, which holds the key and the persistence id.
+BEGIN
+      DECLARE bridge_repeated BINARY(16) DEFAULT {event_key};
+      DECLARE EXIT HANDLER FOR 1062 {keep_both};
+      BEGIN
+        DECLARE EXIT HANDLER FOR 1062 INSERT INTO bridge_keys (event_key) VALUES (NULL);
+        INSERT INTO bridge_keys (event_key) VALUES ({repeat_key});
+      END;
+      INSERT INTO bridge_outbox (ordering, persistence_id, sequence_nr, payload, event_type, metadata)
+      VALUES (LAST_INSERT_ID(), {repeated}, LAST_INSERT_ID(), bridge_repeated, {persistence_id},
+              {reason});
+    END
+
+-- name: repeat_key
+-- Records that a key was repeated. It sorts just before the key, into the gap that the failed insert
+-- has locked, so it waits for no writer of another event.
+CONCAT(LEFT({key}, 12), x'00000000')
 
 -- name: copy_unnumbered
 IF {is_event} THEN

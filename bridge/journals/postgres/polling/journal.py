@@ -28,6 +28,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents
 from bridge.journals.postgres.polling.reader_base import PollingReader
+from bridge.journals.postgres.polling.repeats import RepeatedRows
 from bridge.journals.postgres.polling.windows import WindowReader
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
@@ -57,6 +58,7 @@ class PostgresJournal(PollingReader):
         self._readers: _Readers | None = None
         self._watch: CatalogWatch | None = None
         self._duplicates: DuplicateFilter | None = None
+        self._repeats: RepeatedRows | None = None
         self._own_window: WindowPosition | None = None
         self._window_end = 0  # a position of the barrier
         self._empty: tuple[PgSnapshot, PgSnapshot | None] | None = None
@@ -79,6 +81,8 @@ class PostgresJournal(PollingReader):
                 if self._table.layout.sequence_nr:
                     purged = PostgresPurgedEvents(conn, self._table.home)
                     self._duplicates = DuplicateFilter(purged)
+                elif self._table.layout.identity:
+                    self._repeats = RepeatedRows(conn, self._table)
             _, self._window_end = self._durability.now(conn)  # includes a window that is resumed
             self._own_window = self._empty = None
             self._readers = _Readers(
@@ -167,7 +171,8 @@ class PostgresJournal(PollingReader):
                 barrier.wait_for(conn, self._window_end)
             return Page((), position, position, drained=True, log=barrier.log(self._window_end))
         rows, skipped, last = watch.guarded(lambda: readers.windows.read(window))
-        if barrier.writes and not (rows or skipped or last or position.new):
+        repeated = self._repeated_in(window)
+        if barrier.writes and not (rows or skipped or repeated or last or position.new):
             # Moving past an empty window would take a commit, which causes the next empty window.
             self._empty = (window.old, window.new)
             return Page((), position, position, drained=True, log=barrier.log(None))
@@ -177,7 +182,15 @@ class PostgresJournal(PollingReader):
         end = WindowPosition(window.new or window.old) if last is None else window.after_row(last)
         own = self._own_window is not None and self._own_window.new == window.new
         page = Page(rows, window, end, drained=own and last is None, skipped=skipped, log=log)
+        if repeated:
+            return replace(page, repeated=repeated)
         return self._duplicates.filtered(page) if self._duplicates else page
+
+    def _repeated_in(self, window: WindowPosition) -> list[RowKey]:
+        """Return the repeated rows of the whole window with its first page."""
+        if self._repeats is None or window.after is not None:
+            return []
+        return self._repeats.in_window(self._queries.window_keys(window).params)
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition

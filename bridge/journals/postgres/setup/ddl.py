@@ -51,7 +51,12 @@ __all__ = [
 
 _DEFAULT_TRAITS = TableTraits()
 _PARSERS = ("create_json_member", "create_text_time")
-_TRIGGER_TYPES = {"AFTER INSERT": 4, "BEFORE INSERT": 6, "BEFORE UPDATE": 18}
+_TRIGGER_TYPES = {
+    "AFTER INSERT": 4,
+    "AFTER INSERT OR DELETE": 12,
+    "BEFORE INSERT": 6,
+    "BEFORE UPDATE": 18,
+}
 """pg_trigger.tgtype of statement triggers. That of a row trigger is one higher."""
 
 
@@ -97,10 +102,11 @@ def installation(
 ) -> list[InstallStep]:
     """Return the steps of `plan`."""
     names, layout = Names(table), table.layout
+    partitioned = any(not member.leaf for member in members)
     if layout.is_own:
         body = _events(names)
     elif table.install == "outbox":
-        body = _outbox(names, layout, traits)
+        body = _outbox(names, layout, traits, partitioned=partitioned)
     elif table.install == "columns":
         body = _columns(names, layout, members)
     else:
@@ -109,7 +115,6 @@ def installation(
         body += [record_statement(table), *begin_repair(names, damage)]
     grants = [] if relay_role is None else _grants(names, relay_role)
     indexes = _index_steps(names, members) if table.install == "columns" else []
-    partitioned = any(not member.leaf for member in members)
     last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
     last += finish_waiting(names, traits.waiting)
     last += repairs(names, traits, damage, partitioned=partitioned)
@@ -163,10 +168,12 @@ def _events(names: Names) -> list[str]:
     ]
 
 
-def _outbox(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
+def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: bool) -> list[str]:
     """Writers lock the journal before the outbox, so an existing outbox is locked second here."""
     source, trigger = stored_source(names.table), INSERT_TRIGGER["outbox"]
     function = FUNCTIONS["outbox"][trigger]
+    sees_moves = partitioned and layout.identity is not None and names.table.trigger == "row"
+    event = "AFTER INSERT OR DELETE" if sees_moves else "AFTER INSERT"
     kind, convert = ("bytea", "convert_to") if layout.binary else ("text", "convert_from")
     payload = {
         "payload_type": sql.SQL(kind),
@@ -186,9 +193,9 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
             names, names.table.read_table, "outbox", "event_key" if layout.identity else None
         ),
         names.install("position_index", index_name=sql.Identifier("bridge_outbox_position")),
-        outbox_function(names, function, layout, traits),
+        outbox_function(names, function, layout, traits, sees_moves=sees_moves),
         # Rows of a tag table are written after the event, and exist only at commit time.
-        *_trigger(names, trigger, "AFTER INSERT", deferred=layout.tag_table is not None),
+        *_trigger(names, trigger, event, deferred=layout.tag_table is not None),
         *([] if layout.sequence_nr else copy_waiting(names, traits.waiting)),
         names.install("record"),
         names.install("record_snapshot"),

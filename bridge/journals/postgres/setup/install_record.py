@@ -18,11 +18,12 @@ from bridge.journals.postgres.setup.trigger_level import (
     check_sees_rows_first,
     installed_level,
 )
+from bridge.journals.shared.repeated_rows import hides_repeats
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]
 
-FORMAT = 3
+FORMAT = 4
 """Version of the triggers and tables that `bridge init` creates. Format 1 has no record."""
 
 _READABLE_FROM = 2
@@ -70,7 +71,7 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
     if not state or "install" not in state:
         return []
     if "format" not in state:
-        return [*_interrupted(table, state), *_format_1(conn, table)]
+        return [*_interrupted(table, state), *_format_1(conn, table), *_hides_repeats(table)]
     record = json.loads(state["format"])
     if record["version"] > FORMAT:
         what = f"{table.display_name} was installed in format {record['version']} by a newer bridge"
@@ -81,6 +82,7 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
         *(_level(conn, table) if table.install == "outbox" else ()),
         *_interrupted(table, state),
         *([] if "format" in record or not table.install else [_format_2(table)]),
+        *(_hides_repeats(table) if record.get("format", 2) < 4 else ()),
     ]
 
 
@@ -145,6 +147,12 @@ def _differing(one: dict[str, object], other: dict[str, object]) -> str:
 def _other_configuration(table: JournalTable, keys: str) -> Drift:
     what = f"the trigger on {table.display_name} was created for other `columns`: {keys}"
     return Drift(Damage.STALE, error(what, _REPLACE))
+
+
+def _hides_repeats(table: JournalTable) -> Iterator[Drift]:
+    if table.install == "outbox" and table.layout.identity:
+        cleans_up = table.delete_after_ms is not None
+        yield Drift(Damage.NONE, hides_repeats(table.display_name, cleans_up=cleans_up))
 
 
 def _format_2(table: JournalTable) -> Drift:

@@ -69,15 +69,22 @@ class TableTraits:
     waiting: WaitingRows = WaitingRows.COPY
 
 
-def outbox_function(names: Names, name: str, layout: Layout, traits: TableTraits) -> str:
-    """Return the statement that creates the function which copies new rows to the outbox."""
+def outbox_function(
+    names: Names, name: str, layout: Layout, traits: TableTraits, *, sees_moves: bool = False
+) -> str:
+    """Return the statement that creates the function which copies new rows to the outbox.
+
+    Args:
+        sees_moves: the trigger also fires for deleted rows, to recognise a row that is moved.
+    """
     settings = dict(TEXT_FORMS) if traits.formatted_headers else {}
     if layout.tag_table:
         # raise into the trigger's exception handler instead of hiding tags
         settings["row_security"] = "off"
     next_place = _fill(names, "next_place")
     if names.table.trigger == "row":
-        copy = _copy_row(names, traits, "RETURN NULL", next_place, "NEW.ctid, NEW.xmin")
+        location = "NEW.ctid, NEW.xmin"
+        copy = _copy_row(names, traits, "RETURN NULL", next_place, location, sees_moves=sees_moves)
     else:
         next_place = f"coalesce(copy_places[copy_index], {next_place})"
         copy_row = _copy_row(names, traits, "CONTINUE", next_place, f"'{NO_CTID}', 0, place")
@@ -86,7 +93,10 @@ def outbox_function(names: Names, name: str, layout: Layout, traits: TableTraits
         # would be compiled again for each small one.
         settings |= {**TEXT_FORMS, "jit": "off"}
     payload_type = "bytea" if layout.binary else "text"
-    body = _fill(names, "outbox", payload_type=payload_type, guard=_guard(names), copy=copy)
+    old_key = event_columns(names.table, "OLD")["event_key"]
+    on_delete = f"\n  {_fill(names, 'note_delete', old_key=old_key)};" if sees_moves else ""
+    parts = {"payload_type": payload_type, "on_delete": on_delete, "copy": copy}
+    body = _fill(names, "outbox", **parts, guard=_guard(names))
     return _function(names, name, body, settings)
 
 
@@ -97,7 +107,15 @@ def columns_function(names: Names, name: str, layout: Layout, body: str) -> str:
     return _function(names, name, names.fill("trigger", body, key=new), {})
 
 
-def _copy_row(names: Names, traits: TableTraits, done: str, next_place: str, location: str) -> str:
+def _copy_row(
+    names: Names,
+    traits: TableTraits,
+    done: str,
+    next_place: str,
+    location: str,
+    *,
+    sees_moves: bool = False,
+) -> str:
     """Return the statements that copy the row `NEW`.
 
     Args:
@@ -116,6 +134,7 @@ def _copy_row(names: Names, traits: TableTraits, done: str, next_place: str, loc
         names,
         "insert",
         **parts,
+        on_repeat=_fill(names, "note_repeat", done=done) if layout.identity else done,
         compared=", ".join(compared),
         compared_with=", ".join(f"copy_{name.removeprefix('event_')}" for name in compared),
     )
@@ -129,6 +148,7 @@ def _copy_row(names: Names, traits: TableTraits, done: str, next_place: str, loc
         usable_id=f"({columns['persistence_id']})",
         whole_row=stored_bytes("NEW::text") if layout.binary else "NEW::text",
         location=location,
+        skip_moved=f"\n  {_fill(names, 'skip_moved', done=done)};" if sees_moves else "",
         next_place=next_place,
         insert=_tolerating_conflicts(names, traits, insert),
         prefix=sql.Literal(STAND_IN_PREFIX),

@@ -94,9 +94,13 @@ ON CONFLICT (persistence_id, first_nr)
   DO UPDATE SET last_nr = greatest(noted_before.last_nr, excluded.last_nr)
 
 -- name: note_keys
--- An event without a sequence number of its own keeps the number of its first copy.
+-- An event without a sequence number of its own keeps the number of its first copy. A later copy
+-- is recorded under a longer key, for which the clean-up keeps its row.
 INSERT INTO {purged} (persistence_id, first_nr, last_nr, purged_key)
-SELECT persistence_id, sequence_nr, sequence_nr, event_key FROM gone
+SELECT persistence_id, sequence_nr, sequence_nr,
+       CASE WHEN EXISTS (SELECT FROM {purged} WHERE purged_key = gone.event_key OFFSET 0)
+            THEN event_key || int8send(ordering) ELSE event_key END
+FROM gone
 ON CONFLICT DO NOTHING
 
 -- name: has_keys

@@ -30,9 +30,15 @@ AND NOT (%(stand_ins)s AND starts_with(({id}) COLLATE "C", %(stand_in)s))
 {time} BETWEEN 1 AND (extract(epoch FROM now()) * 1000)::bigint - %(age_ms)s
 
 -- name: was_copied
--- OFFSET keeps these index lookups.
-({is_sent} OR EXISTS (SELECT FROM {purged} WHERE purged_key = {key} OFFSET 0)
-           OR EXISTS (SELECT FROM {outbox} AS copied WHERE copied.event_key = {key} OFFSET 0))
+-- A row may be unpublished if its key was repeated. Then the key is in both tables, or starts a longer
+-- purged key. OFFSET keeps these index lookups.
+(SELECT NOT (is_copied AND is_purged) AND (is_copied OR is_purged OR {is_sent})
+        AND NOT EXISTS (SELECT FROM {purged} WHERE purged_key > own_key
+                                               AND purged_key < own_key || decode('80', 'hex') OFFSET 0)
+ FROM (SELECT own_key,
+              EXISTS (SELECT FROM {outbox} WHERE event_key = own_key OFFSET 0) AS is_copied,
+              EXISTS (SELECT FROM {purged} WHERE purged_key = own_key OFFSET 0) AS is_purged
+       FROM (SELECT {key} AS own_key OFFSET 0) AS keyed OFFSET 0) AS known)
 
 -- name: was_read
 -- Two equalities, because IN would compute the digest again for each of the reader's entries.

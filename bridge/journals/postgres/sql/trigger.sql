@@ -9,11 +9,43 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp{settings
 DECLARE
   copy_id text; copy_nr bigint; copy_payload {payload_type}; copy_tags text; copy_time bigint;
   copy_type text; copy_metadata text; copy_key bytea; copy_binary bytea; copy_place bigint;
-BEGIN
+BEGIN{on_delete}
   {guard};
   {copy};
   RETURN NULL;
 END
+
+-- name: note_delete
+-- A row moves between partitions by a DELETE and an INSERT, whose triggers fire one after the other.
+IF TG_OP = 'DELETE' THEN
+    BEGIN
+      PERFORM set_config('bridge.deleted', encode({old_key}, 'hex') || ' ' || TG_RELID, true);
+    EXCEPTION WHEN OTHERS THEN
+      NULL;
+    END;
+    RETURN NULL;
+  END IF
+
+-- name: skip_moved
+-- One statement looks at both tables, so a concurrent purge cannot hide the key.
+DECLARE
+    deleted text := current_setting('bridge.deleted', true);
+  BEGIN
+    IF deleted <> '' THEN
+      PERFORM set_config('bridge.deleted', '', true);
+      IF split_part(deleted, ' ', 1) = encode(copy_key, 'hex')
+         AND split_part(deleted, ' ', 2) <> TG_RELID::text THEN
+        BEGIN
+          IF EXISTS (SELECT FROM {read_table} WHERE event_key = copy_key)
+             OR EXISTS (SELECT FROM {purged} WHERE purged_key = copy_key) THEN
+            {done};
+          END IF;
+        EXCEPTION WHEN OTHERS THEN
+          NULL;
+        END;
+      END IF;
+    END IF;
+  END
 
 -- name: copy_row
 -- The exception handler runs when a column was renamed, dropped or retyped. It keeps the whole row
@@ -39,7 +71,7 @@ BEGIN
            'raw:', pg_current_xact_id(), place
     FROM {next_place} AS place;
     {done};
-  END;
+  END;{skip_moved}
   copy_place := {next_place};
   {insert};
   INSERT INTO {read_table} ({copy_columns})
@@ -131,7 +163,7 @@ binary_payload, txid, ordering
 
 -- name: insert
 -- Ends the row's copy unless another event has the same key. A row that is moved between partitions,
--- or deleted and inserted again, stays one event.
+-- or deleted and inserted again, is not published again.
 INSERT INTO {read_table} ({copy_columns})
   VALUES (copy_id, {number}, copy_payload, copy_tags, copy_time, copy_type, copy_metadata, copy_key,
           copy_binary, pg_current_xact_id(), copy_place)
@@ -142,8 +174,27 @@ INSERT INTO {read_table} ({copy_columns})
   PERFORM FROM {read_table} WHERE persistence_id = copy_id AND sequence_nr = {number}
     AND ({compared}) IS DISTINCT FROM ({compared_with});
   IF NOT FOUND THEN
-    {done};
+    {on_repeat};
   END IF;
+
+-- name: note_repeat
+-- The row may be a new event whose id was used before. It gets a copy under a longer key that counts
+-- as purged, which relays skip and report. If that fails, the row is parked as a duplicate.
+-- A statement trigger may have copied this very row already.
+PERFORM FROM {read_table} WHERE event_key = copy_key AND ordering = copy_place;
+    IF FOUND OR copy_key IS NULL THEN
+      {done};
+    END IF;
+    BEGIN
+      INSERT INTO {purged} (persistence_id, first_nr, last_nr, purged_key)
+      VALUES (copy_id, copy_place, copy_place, copy_key || int8send(copy_place));
+      INSERT INTO {read_table} ({copy_columns})
+      VALUES (copy_id, copy_place, copy_payload, copy_tags, copy_time, copy_type, copy_metadata,
+              copy_key || int8send(copy_place), copy_binary, pg_current_xact_id(), copy_place);
+      {done};
+    EXCEPTION WHEN OTHERS THEN
+      NULL;
+    END
 
 -- name: insert_without_unique_key
 -- Above READ COMMITTED, a conflict with a copy that the snapshot does not see is an error. Catching

@@ -148,7 +148,9 @@ def test_events_without_sequence_numbers_get_the_same_numbers(
     for numbers in ([2, 1], [3, 1, 4, 4], [5, 6, 7]):
         pair.run(add.format(numbers))
     pair.run('UPDATE bridge_outbox SET "timestamp" = 0')  # the time of the transaction
-    assert pair.same_copies() == 7
+    assert pair.same_copies() == 9
+    for app in pair.apps:  # the other two stand for the repeated rows
+        assert app.run("SELECT count(*) FROM bridge_outbox WHERE length(event_key) = 16") == [(7,)]
 
 
 @pytest.mark.slow
