@@ -8,7 +8,7 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
-from bridge.journals.postgres.db.table_set import members_of
+from bridge.journals.postgres.db.table_set import member_groups
 
 __all__ = ["is_recorded_beside", "located"]
 
@@ -17,9 +17,8 @@ def located(conn: Connection, table: JournalTable) -> JournalTable:
     """Return the table with the schema of its installation; without one, `home` is its schema."""
     name = table.own_schema_name
     is_own = catalog.relation(conn, name, STATE_TABLE) and not is_recorded_beside(conn, table)
-    found = members_of(conn, table) if table.is_pattern else ()
-    members = tuple((one.schema, one.name) for one in found if one.is_complete)
-    return replace(table, own_schema=name if is_own else None, members=members)
+    groups = member_groups(conn, table) if table.is_pattern else ()
+    return replace(table, own_schema=name if is_own else None, groups=groups)
 
 
 def is_recorded_beside(conn: Connection, table: JournalTable) -> bool:

@@ -52,6 +52,35 @@ def _locations(rows: Sequence[Sequence[Any]]) -> dict[str, object]:
     return {name: [row[index] for row in rows] for index, name in names}
 
 
+def _marks(conn: _Conn, table: JournalTable) -> TupleRow:
+    layout = table.layout
+    is_bare = layout.timestamp and not reference(layout.timestamp).members
+    has_moment = table.rising_id or (is_bare and layout.time_format != "text")  # before `init`
+    statement = compose(
+        _FILE,
+        "marks",
+        rows=application_rows(table),
+        is_sent=sql.SQL(is_sent(layout, "raw")),
+        moment=sql.SQL(event_columns(table, "raw")["moment"] if has_moment else "0"),
+        mark=sql.Identifier("raw", layout.sent.column if layout.sent else ""),
+        unmarked=sql.Literal(UNMARKED),
+    )
+    [found] = conn.execute(statement.encode())
+    return found
+
+
+def _tags(conn: _Conn, table: JournalTable, row_limit: int) -> list[str]:
+    statement = compose(
+        _FILE,
+        "tag_lists",
+        tags=sql.SQL(event_columns(table, "raw")["tags"]),
+        rows=application_rows(table),
+        limit=sql.Literal(row_limit),
+        invalid=sql.SQL(invalid_text("tag_list")),
+    )
+    return [text for (text,) in conn.execute(statement.encode())]
+
+
 class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     """Finds rows again by their location, so the table needs no primary key."""
 
@@ -67,33 +96,14 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
 
     def marks(self) -> Marks:
         with self._session() as conn:
-            table, layout = self._table, self._table.layout
-            is_bare = layout.timestamp and not reference(layout.timestamp).members
-            has_moment = layout.id or (is_bare and layout.time_format != "text")  # before `init`
-            statement = compose(
-                _FILE,
-                "marks",
-                rows=application_rows(table),
-                is_sent=sql.SQL(is_sent(layout, "raw")),
-                moment=sql.SQL(event_columns(table, "raw")["moment"] if has_moment else "0"),
-                mark=sql.Identifier("raw", layout.sent.column if layout.sent else ""),
-                unmarked=sql.Literal(UNMARKED),
-            )
-            [found] = conn.execute(statement.encode())
-        return Marks(*found)
+            found = [_marks(conn, table) for table in self._table.by_group]
+        sent, unsent, moments, others = zip(*found, strict=True)
+        return Marks(sum(sent), sum(unsent), max(moments), max(filter(None, others), default=None))
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         with self._session() as conn:
-            statement = compose(
-                _FILE,
-                "tag_lists",
-                tags=sql.SQL(event_columns(self._table, "raw")["tags"]),
-                rows=application_rows(self._table),
-                limit=sql.Literal(row_limit),
-                invalid=sql.SQL(invalid_text("tag_list")),
-            )
-            lists = conn.execute(statement.encode()).fetchall()
-        return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
+            lists = [one for table in self._table.by_group for one in _tags(conn, table, row_limit)]
+        return distinct_tags(self._table.layout, lists, tag_limit)
 
     def old_rows(self, parked: Collection[str], limit: int, *, only_read: bool = False) -> Listing:
         params = {**self._conditions(parked), "limit": limit}

@@ -1,8 +1,8 @@
 """A journal table's description, and the names of the objects that are installed for it."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Literal
+from dataclasses import dataclass, replace
+from typing import Literal, NamedTuple
 
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
@@ -19,6 +19,7 @@ __all__ = [
     "UPDATE_TRIGGER",
     "Install",
     "JournalTable",
+    "MemberGroup",
     "Relation",
     "TriggerLevel",
     "require_valid",
@@ -50,6 +51,20 @@ COLUMNS_INDEX = "bridge_columns_position"
 _DOLLAR_QUOTE = "$bridge$"
 
 
+class MemberGroup(NamedTuple):
+    """Tables of a pattern whose columns have the same types, so that one UNION can read them.
+
+    Attributes:
+        types: name and base type of each column that is read; ``text`` for enums and strings.
+        tables: schema and name of each.
+        ignores_id: the layout's `id` is no integer here, so the time orders the rows.
+    """
+
+    types: tuple[tuple[str, str], ...]
+    tables: tuple[tuple[str, str], ...]
+    ignores_id: bool = False
+
+
 @dataclass(frozen=True)
 class JournalTable:
     """A journal table in PostgreSQL, and where its order comes from.
@@ -65,8 +80,8 @@ class JournalTable:
         own_schema: the schema of bridge's objects; None if they are in the table's schema. Only
             the database knows it: see `home.located`.
         message_prefix: events are logical decoding messages, and there is no table.
-        members: schema and name of the readable tables, if the names above are patterns. Only the
-            database knows them.
+        groups: the tables that fit the layout, if the names above are patterns. Only the database
+            knows them.
         trigger: the outbox trigger that `bridge init` creates. Readers accept either.
         delete_after_ms: the age at which the relay deletes published rows; None: it deletes none.
 
@@ -83,7 +98,7 @@ class JournalTable:
     reader: tuple[str, str] | None = None
     own_schema: str | None = None
     message_prefix: str | None = None
-    members: tuple[tuple[str, str], ...] = ()
+    groups: tuple[MemberGroup, ...] = ()
     trigger: TriggerLevel = "row"
     delete_after_ms: int | None = None
 
@@ -139,6 +154,21 @@ class JournalTable:
     def is_pattern(self) -> bool:
         """Whether `schema` and `table` are patterns for many tables."""
         return self.numbers_events and "*" in self.schema + self.table
+
+    @property
+    def members(self) -> tuple[tuple[str, str], ...]:
+        """Schema and name of each table in `groups`."""
+        return tuple(one for group in self.groups for one in group.tables)
+
+    @property
+    def by_group(self) -> tuple["JournalTable", ...]:
+        """The journal in parts whose columns each have one type."""
+        return tuple(replace(self, groups=(group,)) for group in self.groups) or (self,)
+
+    @property
+    def rising_id(self) -> str | None:
+        """The layout's `id`, unless it cannot order the rows of some table."""
+        return None if any(group.ignores_id for group in self.groups) else self.layout.id
 
     @property
     def tables(self) -> tuple[tuple[str, str], ...]:

@@ -9,7 +9,7 @@ Besides the columns of `bridge.journals.shared.column_sql`, they have:
 """
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import cache
 
@@ -83,11 +83,12 @@ def stored_source(table: JournalTable, *more: str) -> sql.Composable:
     """
     further = _LOCATION | {column: column for column in more}
     unsent = f" AND NOT {is_sent(table.layout, 'raw')}" if table.layout.sent else ""
-    return sql.SQL(_source(table, table.layout, _relation(table), further, unsent))
+    sources = [_source(one, one.layout, _relation(one), further, unsent) for one in table.by_group]
+    return sql.SQL(_union(sources) if sources[1:] else sources[0])
 
 
 def application_rows(table: JournalTable) -> sql.Composable:
-    """Return the application's table with its own column names, or all of them as one."""
+    """Return the application's table with its own column names, for one of `by_group`."""
     return sql.SQL(_relation(table))
 
 
@@ -170,7 +171,7 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
         "stored_id": stored_id,
         "sequence_nr": f"coalesce({stored_nr}, 0)",
         "stored_nr": stored_nr,
-        "moment": rising or f"coalesce({time or 0}, 0)",
+        "moment": rising if rising and table.rising_id else f"coalesce({time or 0}, 0)",
         "event_key": event_key(event_id, stored_id, payload) if event_id else _NO_BYTES,
     }
 
@@ -241,13 +242,17 @@ def _source(
 
 
 def _relation(table: JournalTable) -> str:
-    """Return the application's table, or all of them as one."""
+    """Return the application's table, or all those of one group as one."""
     if table.message_prefix:
         return _fill("no_messages")
     if not table.is_pattern:
         return _quoted(table.schema, table.table)
-    columns = ", ".join(map(_quoted, table.layout.stored_names))
-    selects = (
+    types = dict(pair for group in table.groups for pair in group.types)
+    columns = ", ".join(
+        _fill("member_text", column=_quoted(name)) if kind == "text" else _quoted(name)
+        for name, kind in types.items()
+    )
+    return _union(
         _fill(
             "member_rows",
             columns=columns,
@@ -257,6 +262,9 @@ def _relation(table: JournalTable) -> str:
         )
         for schema, name in table.members
     )
+
+
+def _union(selects: Iterable[str]) -> str:
     return f"({' UNION ALL '.join(selects)})"
 
 

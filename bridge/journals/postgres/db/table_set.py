@@ -1,16 +1,27 @@
 """The tables of a journal whose `schema` or `table` is a pattern."""
 
 import re
+from collections import defaultdict
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.statements import load
-from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.table import JournalTable, MemberGroup
+from bridge.layouts import Layout, reference
 
-__all__ = ["Member", "is_member_name", "members_of", "tables_like"]
+__all__ = ["Member", "is_member_name", "member_groups", "members_of", "tables_like"]
 
 _OWN = re.compile(rb"bridge_|pg_|information_schema$")
 """Names that no ``*`` matches."""
+
+_INTEGERS = ("bigint", "integer", "smallint")
+_TIMES = {
+    "ms": _INTEGERS,
+    "s": (*_INTEGERS, "numeric", "double precision", "real"),
+    "time": ("timestamp with time zone", "timestamp without time zone", "date"),
+}
+"""The types that each time format converts without an error. Format ``text`` takes any."""
 
 
 class Member(NamedTuple):
@@ -41,6 +52,46 @@ def members_of(conn: Connection, table: JournalTable) -> list[Member]:
     return [
         one for one in tables_like(conn, table, table.schema, table.table) if one.matches(table)
     ]
+
+
+def member_groups(conn: Connection, table: JournalTable) -> tuple[MemberGroup, ...]:
+    """Group the tables by their columns' types, without those that would fail the others' query."""
+    layout = table.layout
+    members = [one for one in members_of(conn, table) if one.is_complete]
+    read = [*layout.stored_names, *filter(None, [layout.binary_payload])]
+    params = {"oids": [one.oid for one in members], "columns": read}
+    types = defaultdict[int, list[tuple[str, str]]](list)
+    for oid, column, type_name in conn.execute(load("catalog")["base_types"], params):
+        types[oid].append((column, type_name))
+    alike = defaultdict[tuple[tuple[str, str], ...], list[tuple[str, str]]](list)
+    for one in members:
+        alike[tuple(types[one.oid])].append((one.schema, one.name))
+    groups = [MemberGroup(key, tuple(tables)) for key, tables in alike.items()]
+    # If no table is as expected, none needs protection, and the server may still convert them.
+    groups = [one for one in groups if _is_convertible(layout, dict(one.types))] or groups
+    if layout.id is None or len(groups) == 1:
+        return tuple(groups)
+    return tuple(
+        one._replace(ignores_id=dict(one.types)[layout.id] not in _INTEGERS) for one in groups
+    )
+
+
+def _is_convertible(layout: Layout, types: Mapping[str, str]) -> bool:
+    """Check the columns that are not simply cast to a string, which any type allows."""
+    if not types.keys() >= set(layout.stored_names):
+        return False
+    accepted: dict[str | None, tuple[str, ...]] = {layout.binary_payload: ("bytea",)}
+    if layout.time_format in _TIMES:
+        accepted[layout.timestamp] = _TIMES[layout.time_format]
+    if layout.binary_key:
+        accepted[layout.persistence_id[-1]] = ("bytea",)
+    if layout.skip:
+        column, value = layout.skip
+        accepted[column] = ("boolean",) if isinstance(value, bool) else ("text", "character")
+    has_bytes = types.get(reference(layout.payload).column) == "bytea"
+    return has_bytes == layout.binary and all(
+        found in accepted[name] for name, found in types.items() if name in accepted
+    )
 
 
 def tables_like(conn: Connection, table: JournalTable, schema: str, name: str) -> list[Member]:

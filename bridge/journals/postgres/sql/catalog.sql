@@ -208,6 +208,20 @@ WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't'
 GROUP BY c.oid, n.oid, nspname, relname, relpersistence
 ORDER BY 2, 3
 
+-- name: base_types
+-- Enums and strings all count as text, because each tenant may have its own types.
+WITH RECURSIVE chain (relation, name, type) AS (
+  SELECT attrelid, attname, atttypid FROM pg_catalog.pg_attribute
+  WHERE attrelid = ANY (%(oids)s::oid[]) AND attname = ANY (%(columns)s::name[])
+  UNION ALL
+  SELECT relation, name, typbasetype
+  FROM chain JOIN pg_catalog.pg_type AS t ON t.oid = type WHERE typtype = 'd')
+SELECT relation, name::text,
+       CASE WHEN typtype = 'e' OR typname IN ('varchar', 'citext') THEN 'text'
+            ELSE pg_catalog.format_type(type, NULL) END
+FROM chain JOIN pg_catalog.pg_type AS t ON t.oid = type WHERE typtype <> 'd'
+ORDER BY 1, 2
+
 -- name: has_parsers
 SELECT count(*) = 2 FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace
 WHERE nspname = %(schema)s AND proname IN ('bridge_json_member', 'bridge_text_time')

@@ -50,6 +50,10 @@ NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
 SELECT {columns}, {schema}::text AS "$schema", {table_text}::text AS "$table", ctid, xmin, cmin
 FROM {table}
 
+-- name: member_text
+-- A UNION of two other collations would have none.
+{column}::text COLLATE "default" AS {column}
+
 -- name: no_messages
 (SELECT NULL::text AS "$", NULL::tid AS ctid, NULL::xid AS xmin, NULL::cid AS cmin WHERE false)
 

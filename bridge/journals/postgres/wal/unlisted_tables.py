@@ -20,9 +20,10 @@ _KEY = "unlisted_tables"
 """In `bridge_state`: the number of rows by table; null if the role could not count them."""
 
 _HINT = (
-    "if consumers need them, fix the table. Then insert them again; or stop the writers, let the "
-    "relays catch up and stop them, and run `bridge uninstall`, `bridge init` and `bridge cursors "
-    "reanchor --drop-events`"
+    "if consumers need them, fix the table, replay its parked rows and discard those that stay "
+    "parked: a later replay would duplicate them. Then insert the missing rows again; or stop the "
+    "writers, let the relays catch up and stop them, and run `bridge uninstall`, `bridge init` and "
+    "`bridge cursors reanchor --drop-events`"
 )
 
 
@@ -31,8 +32,8 @@ def record_unlisted(conn: Connection[Any], names: WalNames) -> None:
 
     A table that was created while `bridge init` waited for its slot is not listed either.
     """
-    table = names.table
-    unlisted = (one for one in members_of(conn, table) if one[1:3] not in table.members)
+    table, listed = names.table, set(names.table.members)
+    unlisted = (one for one in members_of(conn, table) if one[1:3] not in listed)
     counts = {str(one): count for one in unlisted if (count := _count(conn, names, one)) != 0}
     write_state(conn, names, _KEY, json.dumps(counts))
 
