@@ -6,6 +6,7 @@ These tests need the repository's history.
 import os
 import subprocess
 import sys
+from functools import partial
 
 import psycopg
 import pytest
@@ -13,6 +14,7 @@ import sqlalchemy
 
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
+from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
 from tests.upgrade.releases import RELEASES
 from tests.upgrade.test_released_code import DRIVERS, EVENTS
@@ -30,6 +32,11 @@ def neon_url(database_url):
     with psycopg.connect(database_url, autocommit=True) as conn:
         conn.execute(f"ALTER DATABASE {conn.info.dbname} SET neon.timeline_id = 'abc'")
     return database_url
+
+
+def _run_released(folder, bridge, *arguments):
+    command = [sys.executable, "-m", "bridge", "-c", str(bridge.config), *arguments]
+    subprocess.run(command, check=True, cwd=folder, env={"PATH": os.environ["PATH"]})
 
 
 @pytest.mark.parametrize("released", list(RELEASES)[-1:], indirect=True)
@@ -62,9 +69,7 @@ def test_the_previous_release_takes_over_and_hands_back(
     def add(entity, number, payload="'{}'"):
         sql(f"INSERT INTO events VALUES ('{entity}', {number}, {payload}, 'red', 1700000000000)")
 
-    def old(*arguments):
-        command = [sys.executable, "-m", "bridge", "-c", str(bridge.config), *arguments]
-        subprocess.run(command, check=True, cwd=released, env={"PATH": os.environ["PATH"]})
+    old = partial(_run_released, released, bridge)
 
     def published():
         records = TopicReader(servers, f"{app}.").read()
@@ -98,3 +103,55 @@ def test_the_previous_release_takes_over_and_hands_back(
     assert published() == ["a/1", "a/2", "a/3", "a/4"]
     assert "parked" in bridge.call("dlq", "list")
     bridge.verify()
+
+
+@pytest.mark.parametrize("released", list(RELEASES)[-1:], indirect=True)
+@pytest.mark.parametrize(
+    "database",
+    [
+        pytest.param("database_url", marks=pytest.mark.slow),
+        pytest.param("mariadb_url", marks=pytest.mark.extended),
+    ],
+)
+def test_the_previous_release_ignores_the_receipts_of_the_clean_up(
+    request, released, tmp_path, kafka, app, database
+):
+    stage = OutboxStage(tmp_path, request.getfixturevalue(database), kafka.bootstrap_servers, app)
+    old, columns = partial(_run_released, released, stage.bridge), {"timestamp": "at"}
+    stage.sql(
+        "CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text,"
+        " payload text, at timestamp DEFAULT CURRENT_TIMESTAMP)"
+    )
+
+    def add(n):
+        stage.sql(f"""INSERT INTO outbox VALUES ({n}, 'order', 'a', 'A', '{{"n": {n}}}', now())""")
+
+    def receipts():
+        home = "bridge_public_outbox." * stage.is_postgres
+        return stage.sql(f"SELECT 1 FROM {home}bridge_before WHERE persistence_id LIKE 'read:%'")
+
+    stage.configure(columns=columns, delete_after_ms=86_400_000)
+    stage.bridge.call("init")
+    add(1)
+    add(2)
+    stage.drain()
+
+    stage.configure(columns=columns)
+    add(3)
+    old("relay", "--until-caught-up")
+    old("verify")
+    add(4)
+    old("cursors", "reanchor", "--yes")  # it reads a backfill whose list has only receipts
+    assert (stage.values(), len(receipts())) == ({"a": [1, 2, 3, 4]}, 2)
+
+    stage.configure(columns=columns, delete_after_ms=86_400_000)
+    add(5)
+    stage.drain()
+    assert (stage.values(), len(receipts())) == ({"a": [1, 2, 3, 4, 5]}, 3)
+
+    stage.configure(columns=columns)
+    old("uninstall")
+    assert not stage.sql(
+        "SELECT 1 FROM information_schema.tables WHERE table_name = 'bridge_before'"
+        + " AND table_schema = database()" * (not stage.is_postgres)
+    )
