@@ -257,14 +257,12 @@ SELECT {app}, {journal}, key, number, number
 FROM (SELECT key, {base} + row_number() OVER (ORDER BY moment, age DESC, command, location) AS number
       FROM (SELECT DISTINCT ON (1) encode(event_key, 'hex') AS key, moment, age(xmin) AS age,
                    cmin::text::bigint AS command, location
-            FROM {stored} AS journal
-            WHERE {floor}::bigint IS NULL OR nullif({age}, 0) > {floor}
+            FROM {rows} AS journal
             ORDER BY 1, 2) AS distinct_events) AS numbered
 
--- name: without_order
--- Finds an entity with two rows of `number_before` that no id or time orders.
-SELECT FROM {stored} AS journal WHERE {floor}::bigint IS NULL OR nullif({age}, 0) > {floor}
-GROUP BY persistence_id COLLATE "C", moment HAVING count(*) > 1 LIMIT 1
+-- name: backfill_rows
+-- The rows of `number_before`.
+(SELECT * FROM {stored} AS journal WHERE {floor}::bigint IS NULL OR nullif({age}, 0) > {floor})
 
 -- Samples entities for one whose first events were deleted before the start position.
 -- name: cut_before

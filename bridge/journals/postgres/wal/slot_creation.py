@@ -15,6 +15,7 @@ from psycopg import Connection, sql
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
+from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.wal.lockout import lockout_statement
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
 from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, read_state, slot_status
@@ -52,7 +53,8 @@ def slot_statements(names: WalNames, server_version: int) -> tuple[str, ...]:
     first = tuple(map(names.statement, (*_PUBLICATION, _creation(server_version), "forget_before")))
     if not names.table.numbers_events:
         return (*first, names.statement("note_before"))
-    return (*first, names.statement("number_before", base=sql.SQL("$1"), floor=sql.SQL("$2")))
+    rows = sql.SQL(names.statement("backfill_rows", floor=sql.SQL("$2")))
+    return (*first, names.statement("number_before", base=sql.SQL("$1"), rows=rows))
 
 
 def removal_statements(names: WalNames) -> tuple[str, ...]:
@@ -171,9 +173,11 @@ def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Number
         return Numbering(start, base, listing.floor)
     if names.table.is_pattern:
         record_unlisted(conn, names)
-    bounds = {"base": sql.Literal(base), "floor": sql.Literal(listing.above)}
-    count = conn.execute(names.statement("number_before", **bounds).encode()).rowcount
-    if count > 1 and conn.execute(names.statement("without_order", **bounds).encode()).rowcount:
+    rows = sql.SQL(names.statement("backfill_rows", floor=sql.Literal(listing.above)))
+    statement = names.statement("number_before", base=sql.Literal(base), rows=rows)
+    count = conn.execute(statement.encode()).rowcount
+    without_order = compose("state", "without_order", journal=rows)
+    if count > 1 and conn.execute(without_order.encode()).rowcount:
         _log.warning("backfill_order_unknown", table=names.table.display_name)
     listed_by = digested_columns(names.table.layout) if count else None
     return Numbering(start, base + count, listing.floor, listed_by)
