@@ -1,15 +1,14 @@
 """Detect a cursor that does not begin where the configured ``start`` says."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import NamedTuple
 
 from bridge.config import Config
-from bridge.core.model.cursor import Cursor, JournalIdentity
-from bridge.core.model.positions import Position
-from bridge.core.model.rows import JournalRow, Page
+from bridge.core.model.cursor import Cursor
 from bridge.core.relay.effects import Attached
 from bridge.core.relay.reanchoring import skips_events
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.start import RecordsStart, StartRecord
 from bridge.journals.registry import open_installer
@@ -114,17 +113,17 @@ class CompleteProgress:
         return progress
 
 
-class StartCheckedJournal:
+class StartCheckedJournal(ForwardingReader):
     """Wraps the reader of shard 0, whose cursor is the first, and applies both checks."""
 
     def __init__(self, journal: JournalReader, config: Config, name: str) -> None:
-        self._journal = journal
+        super().__init__(journal)
         self._config = config
         self._name = name
         self._has_compared = False
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        attached = self._journal.attach(cursor)
+        attached = self._reader.attach(cursor)
         if cursor is None:
             require_first_cursor(self._config, self._name)
         elif not self._has_compared:
@@ -132,20 +131,3 @@ class StartCheckedJournal:
                 _log.warning("start_ignored", what=ignored.what, hint=ignored.hint)
             self._has_compared = True
         return attached
-
-    def read(self, position: Position, *, settle: bool) -> Page:
-        return self._journal.read(position, settle=settle)
-
-    def read_entity(
-        self, persistence_id: str, first: int, last: int
-    ) -> tuple[Sequence[JournalRow], bool]:
-        return self._journal.read_entity(persistence_id, first, last)
-
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        return self._journal.renew_witness(committed)
-
-    def interrupt(self) -> None:
-        self._journal.interrupt()
-
-    def close(self) -> None:
-        self._journal.close()

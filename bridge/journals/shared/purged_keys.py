@@ -10,10 +10,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from bridge.core.model.cursor import Cursor, JournalIdentity
-from bridge.core.model.positions import BackfillPosition, Position
-from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import BackfillPosition
+from bridge.core.model.rows import RowKey
 from bridge.core.relay.effects import Attached
+from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader
 
 __all__ = ["PurgedKey", "ReaderWithPurgedKeys", "appended", "keys_in"]
@@ -53,11 +54,11 @@ def _name(row: int) -> str:
     return f"keys {row % _ROWS}"
 
 
-class ReaderWithPurgedKeys:
+class ReaderWithPurgedKeys(ForwardingReader):
     """A `JournalReader` of an outbox, whose recent events include those that were purged."""
 
     def __init__(self, reader: JournalReader, purged_keys: Callable[[], Sequence[RowKey]]) -> None:
-        self._reader = reader
+        super().__init__(reader)
         self._purged_keys = purged_keys
 
     def attach(self, cursor: Cursor | None) -> Attached:
@@ -65,20 +66,3 @@ class ReaderWithPurgedKeys:
         if isinstance(attached.position, BackfillPosition):
             return attached  # a backfill publishes purged events again
         return replace(attached, recent=[*self._purged_keys(), *attached.recent][-RECENT_EVENTS:])
-
-    def read(self, position: Position, *, settle: bool) -> Page:
-        return self._reader.read(position, settle=settle)
-
-    def read_entity(
-        self, persistence_id: str, first: int, last: int
-    ) -> tuple[Sequence[JournalRow], bool]:
-        return self._reader.read_entity(persistence_id, first, last)
-
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        return self._reader.renew_witness(committed)
-
-    def interrupt(self) -> None:
-        self._reader.interrupt()
-
-    def close(self) -> None:
-        self._reader.close()

@@ -3,11 +3,12 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, Page, RowKey, with_fields
 from bridge.core.relay.effects import Attached
+from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.outbox import Outbox, PurgeCheckpoint
 from bridge.journals.ports.verify import Numbers, SourceEvent, VerifySource
@@ -21,11 +22,11 @@ def renumbered(row: JournalRow, numbers: Renumbering) -> JournalRow:
     return with_fields(row, sequence_nr=numbers.published(row.sequence_nr))
 
 
-class RenumberedReader:
+class RenumberedReader(ForwardingReader):
     """A `JournalReader`. It calls `load` at each `attach`, and changes nothing if that is None."""
 
     def __init__(self, reader: JournalReader, load: Callable[[], Renumbering | None]) -> None:
-        self._reader = reader
+        super().__init__(reader)
         self._load = load
         self._numbers: Renumbering | None = None
 
@@ -65,15 +66,6 @@ class RenumberedReader:
                 if found:
                     return found, found[-1].sequence_nr < last
         return (), False
-
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        return self._reader.renew_witness(committed)
-
-    def interrupt(self) -> None:
-        self._reader.interrupt()
-
-    def close(self) -> None:
-        self._reader.close()
 
 
 def _keys(keys: Iterable[RowKey], numbers: Renumbering) -> list[RowKey]:

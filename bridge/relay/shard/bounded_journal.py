@@ -1,10 +1,8 @@
 """A journal reader that stops at a given position."""
 
-from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.core.gaps import late_rows
-from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import (
     BinlogPosition,
     GapsPosition,
@@ -15,26 +13,23 @@ from bridge.core.model.positions import (
     WindowPosition,
     progress_key,
 )
-from bridge.core.model.rows import JournalRow, Page
-from bridge.core.relay.effects import Attached
+from bridge.core.model.rows import Page
 from bridge.errors import OperatorError
+from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
 
 __all__ = ["BoundedJournal"]
 
 
-class BoundedJournal:
+class BoundedJournal(ForwardingReader):
     """Wraps a journal reader so that its pages end at `until`, a position between windows.
 
     Resharding uses it to bring all shards of a journal to the same position.
     """
 
     def __init__(self, journal: JournalReader, until: Position) -> None:
-        self._journal = journal
+        super().__init__(journal)
         self._until = until
-
-    def attach(self, cursor: Cursor | None) -> Attached:
-        return self._journal.attach(cursor)
 
     def read(self, position: Position, *, settle: bool) -> Page:
         if position == self._until:
@@ -42,11 +37,11 @@ class BoundedJournal:
         match position, self._until:
             case WindowPosition(), WindowPosition(old=end):
                 window = position if position.new else WindowPosition(position.old, end)
-                return self._without_end(self._journal.read(window, settle=settle))
+                return self._without_end(self._reader.read(window, settle=settle))
             case SequencePosition(), SequencePosition(after=last):
-                return _up_to(self._journal.read(position, settle=settle), last)
+                return _up_to(self._reader.read(position, settle=settle), last)
             case ((BinlogPosition() | WalPosition()), (BinlogPosition() | WalPosition()) as until):
-                return _taken_at(self._journal.read(position, settle=settle), until)
+                return _taken_at(self._reader.read(position, settle=settle), until)
             case GapsPosition(), GapsPosition() as until:
                 return self._read_taken(position, until, settle)
             case WatermarkPosition(), WatermarkPosition() as until:
@@ -57,20 +52,6 @@ class BoundedJournal:
             code="command-refused",
         )
 
-    def read_entity(
-        self, persistence_id: str, first: int, last: int
-    ) -> tuple[Sequence[JournalRow], bool]:
-        return self._journal.read_entity(persistence_id, first, last)
-
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        return self._journal.renew_witness(committed)
-
-    def interrupt(self) -> None:
-        self._journal.interrupt()
-
-    def close(self) -> None:
-        self._journal.close()
-
     def _without_end(self, page: Page) -> Page:
         return replace(page, drained=page.end == self._until)
 
@@ -78,7 +59,7 @@ class BoundedJournal:
         """Read exactly the rows that are read at `until` and unread at `position`."""
         highest = until.highest
         wanted = position.left_out(highest) - until.left_out(highest)
-        page = self._journal.read(GapsPosition(highest, wanted), settle=settle)
+        page = self._reader.read(GapsPosition(highest, wanted), settle=settle)
         rows = [row for row in page.rows if int(row.place[0]) <= highest]
         here = GapsPosition(highest, wanted | until.missing, until.retired)
         done = page.drained or len(rows) < len(page.rows)
