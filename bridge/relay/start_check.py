@@ -29,7 +29,7 @@ _REINSTALL = (
     "`bridge init`"
 )
 _FROM_LOG = f"{_REINSTALL}, and `bridge cursors reanchor --drop-events`"
-_WITH_TRIGGER = f"{_REINSTALL}, and publish the table again under another `app`, to new topics"
+_WITH_TRIGGER = f"{_REINSTALL}, and `bridge cursors reanchor`"
 
 _log = get_logger("bridge.relay")
 

@@ -95,8 +95,9 @@ def test_a_new_installation_publishes_the_older_rows_of_a_log(stage_on, product)
     assert _IGNORED not in _checked(stage)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("product", "ordering"), [("postgresql", "snapshot"), ("mariadb", "gaps")])
+@pytest.mark.parametrize(
+    ("product", "ordering"), [("postgresql", "snapshot"), _slow("mariadb", "gaps")]
+)
 def test_the_older_rows_of_an_outbox_table_with_a_trigger(stage_on, product, ordering):
     stage = stage_on(product)
     stage.write("a", 1)
@@ -111,13 +112,13 @@ def test_the_older_rows_of_an_outbox_table_with_a_trigger(stage_on, product, ord
         stage.bridge.call(*_REANCHOR)
         assert _published(stage) == [(2, False), (1, True)]
     else:
-        assert "under another `app`" in _checked(stage)
-        stage.bridge.call("uninstall")
-        stage = OutboxStage(stage.bridge.config.parent, stage.url, stage.servers, f"{stage.app}x")
-        stage.configure(ordering=ordering)
-        stage.bridge.call("init")
+        assert "`bridge init`, and `bridge cursors reanchor`" in _checked(stage)
+        for command in (["uninstall"], ["init"], _REANCHOR):
+            stage.bridge.call(*command)
+        stage.write("a", 3)
         stage.drain()
-        assert stage.values() == {"a": [1, 2]}
+        assert stage.values() == {"a": [2, 1, 3]}
+        assert stage.verified() == {"compared": 3}
     assert _IGNORED not in _checked(stage)
 
 
