@@ -75,7 +75,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     ),
     "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (
-        "Rows with the key of an earlier event were dropped; any with another payload is lost."
+        "Rows with the key of an earlier event were dropped; any new event among them is lost."
     ),
     "older_rows_left_out": "A new cursor starts after the first rows; they are not published.",
     "start_ignored": "The journal began with `start: now`; its older rows are not published.",

@@ -54,6 +54,7 @@ class Walk:
             self._roll_back: 1,
             self._update: 1,
             self._delete: 2,
+            self._restart_ids: 0 if self._log else 1,
             self._add_or_drop_column: 1,
             self._rename_payload: 1,
             self._write_elsewhere: 1,
@@ -109,6 +110,21 @@ class Walk:
         self._outbox.sql("DELETE FROM outbox")
         for event in self._events:
             event.is_deleted = True
+
+    def _restart_ids(self) -> None:
+        """Write the same rows twice from id 1; the trigger drops the second ones with a report."""
+        outbox, names = self._outbox, f"topic, message_key, {self._payload}"
+        truncate = f"TRUNCATE outbox{' RESTART IDENTITY' if outbox.is_postgres else ''}"
+        self._catch_up()
+        self._delete()
+        outbox.sql(truncate)
+        self._write()
+        rows = outbox.sql(f"SELECT {names} FROM outbox ORDER BY id")
+        outbox.sql(truncate)
+        for topic, key, body in rows:
+            outbox.sql(f"INSERT INTO outbox ({names}) VALUES (:t, :k, :b)", t=topic, k=key, b=body)
+        assert '"keys_repeated"' in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+        self._delete()  # to a new trigger they would be further events
 
     def _add_or_drop_column(self) -> None:
         change = "DROP COLUMN extra" if self._has_extra else "ADD COLUMN extra int"

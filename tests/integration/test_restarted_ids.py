@@ -57,3 +57,14 @@ def test_rows_that_repeat_events_after_the_ids_restart_are_reported_and_kept(out
         listed = table.old_rows((), 10).rows
         _write_from_id_1(outbox, "other")
         assert (len(listed), table.delete(listed, ())) == (1, 0)
+
+
+def test_from_the_log_they_are_published_and_verify_finds_their_own_records(outbox):
+    outbox.configure_for(log=True)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    _write_from_id_1(outbox, "a")
+    assert _reported(outbox) == []
+    assert outbox.consumed() == {"a": [0, 0]}
+    assert outbox.verified() == {"compacted": 1, "compared": 1}

@@ -22,17 +22,17 @@ __all__ = ["EventIdentity", "EventNumbers"]
 
 _TABLES = """
 CREATE TABLE known (
-  pid BLOB, id INTEGER, payload INTEGER, topic TEXT, number INTEGER, source INTEGER);
+  pid BLOB, id INTEGER, payload INTEGER, topic TEXT, number INTEGER, source INTEGER, time INTEGER);
 CREATE INDEX known_event ON known (pid, id);
 """
-_ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?, ?)"
+_ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?, ?, ?)"
 _NO_ID = event_id_digest(b"")
 """Also of an event that is parked because its headers cannot be read."""
 
 _NUMBER = f"""
 SELECT number, topic FROM known WHERE pid = ?1 AND id IN (?2, {_NO_ID})
   AND (id = ?2 OR coalesce(payload, ?3) IS ?3)
-ORDER BY id = ?2 DESC, payload = ?3 DESC, number
+ORDER BY id = ?2 DESC, payload = ?3 DESC, coalesce(time - ?4 IN (0, 1), 0) DESC, number
 """
 _RECORD, _LETTER, _OTHER = range(3)
 _IS_PUBLISHED = f"""
@@ -75,7 +75,7 @@ class EventNumbers(TempDatabase):
         self._insert(
             _ADD,
             (
-                (*self.identity_of(row), topic, row.sequence_nr, _OTHER)
+                (*self.identity_of(row), topic, row.sequence_nr, _OTHER, row.timestamp_ms)
                 for row in rows
                 for topic in self._names.of_tags(row.tags)[:1] or [None]
             ),
@@ -99,15 +99,18 @@ class EventNumbers(TempDatabase):
         if cut_over:
             left = cut_over.events()
             self._insert(
-                _ADD, ((pid, id_, None, t, number, _OTHER) for t, pid, number, id_ in left)
+                _ADD, ((pid, id_, None, t, number, _OTHER, None) for t, pid, number, id_ in left)
             )
 
-    def number_of(self, event: EventIdentity, tags: tuple[str, ...]) -> int | None:
+    def number_of(
+        self, event: EventIdentity, tags: tuple[str, ...], time_ms: int | None
+    ) -> int | None:
         """Return an event's number, even if its payload has changed; None if it is unknown.
 
         Rows of two tables can have the same identity, so a number in the event's topic comes first.
+        So can two rows after the ids have restarted; then `time_ms`, perhaps rounded up, decides.
         """
-        found, own = self._rows(_NUMBER, event), self._names.of_tags(tags)[:1]
+        found, own = self._rows(_NUMBER, (*event, time_ms)), self._names.of_tags(tags)[:1]
         return next(
             (number for number, topic in found if topic in own), found[0][0] if found else None
         )
@@ -140,6 +143,7 @@ class EventNumbers(TempDatabase):
                     record.topic,
                     record.sequence_nr,
                     source,
+                    record.parts[2],
                 )
                 for record in records
                 if record.sequence_nr is not None and record.parts is not None

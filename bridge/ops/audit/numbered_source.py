@@ -110,9 +110,9 @@ class NumberedSource(TempDatabase):
 
     def _numbered(self, rowid: int, pid: bytes, event_id: str, packed: str) -> SourceEvent:
         tags, state, content = _unpacked(packed)
-        payload = content.payload if content else None
+        payload, time_ms = (content.payload, content.time_ms) if content else (None, None)
         number = self._numbers.number_of(
-            EventIdentity(pid, event_id_digest(event_id.encode()), payload), tags or ()
+            EventIdentity(pid, event_id_digest(event_id.encode()), payload), tags or (), time_ms
         )
         if number is not None:
             state = RowState.EXPECTED if number <= self._published else RowState.PENDING

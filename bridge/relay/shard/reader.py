@@ -267,7 +267,7 @@ class ShardReader:
             rows = with_originals(rows, effect.parked, page.originals)
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
-            passed=page.skipped + len(page.rows) - kept, late=page.late,
+            passed=page.skipped + len(page.repeated) + len(page.rows) - kept, late=page.late,
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
             pending=page.pending, blocked=page.blocked, log=page.log, missing=page.missing,
             repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],

@@ -4,16 +4,21 @@ import threading
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import cast
+from unittest.mock import Mock
 
 import pytest
 
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.parking import ReleaseRequest
+from bridge.core.model.positions import GapsPosition
+from bridge.core.model.rows import Page, RowKey
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import (
     CheckTopics,
     Failed,
     Outcome,
+    PageRead,
+    ReadPage,
     TopicsMatch,
     TopicsPending,
     Verdict,
@@ -140,3 +145,16 @@ def test_a_deferred_check_leaves_the_reader_free_and_still_finds_a_deleted_topic
     held.go_on.set()
     outcome = reader.perform(CheckTopics(generation, stored, False))
     assert (outcome.error.code, held.queries) == ("topic-changed", queries)
+
+
+def test_a_page_with_only_repeated_rows_has_passed_them() -> None:
+    """Otherwise they would be neither counted nor left behind by the cursor."""
+    position = GapsPosition(1)
+    page = Page((), position, position, drained=True, repeated=[RowKey("a", 1)])
+    broker = MemoryBroker()
+    catalog = TopicCatalog(MemoryTopics(broker, 2), _NAMES, "shop--", 50, 2)
+    reader = _reader(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), None)
+    reader._journal = Mock(read=lambda *_, **__: page)
+    read = reader.perform(ReadPage(0, position, settle=False))
+    assert isinstance(read, PageRead)
+    assert read.passed == 1
