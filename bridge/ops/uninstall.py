@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from bridge.config import Config
+from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity
-from bridge.core.model.positions import Position
+from bridge.core.model.positions import BackfillPosition, Position
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.journal import Installer
@@ -34,7 +35,8 @@ class Removal:
     Attributes:
         objects: the database objects; none if the backend cannot list them.
         lost: describes the unpublished events that were dropped, if there were any.
-        unknown: describes events that may have been lost earlier, with the log or the trigger.
+        unknown: describes events that may have been lost earlier: with the log or the trigger, or
+            before the backfill.
         parked: describes the parked events, or why they cannot be counted; None if there are none.
     """
 
@@ -71,6 +73,8 @@ def uninstall_journal(
     unknown = None if at_risk else _lost_earlier(installer, position)
     if config.journals[name].install is not None and any("bridge_state" in one for one in before):
         unknown = _missed_by_trigger(installer)
+    if deleted := _lost_from_backfill(config, name, installer):
+        unknown = f"{unknown}; {deleted}" if unknown else deleted
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
     removed = [one for one in before if one not in after]
@@ -146,6 +150,23 @@ def _lost_earlier(installer: Installer, position: Position | None) -> str | None
     except (SetupError, OperatorError) as e:
         gap = e.what
     return gap and f"events may be unpublished: a part of the log cannot be read, because {gap}"
+
+
+def _lost_from_backfill(config: Config, name: str, installer: Installer) -> str | None:
+    """Describe the loss that the backfill would have reported."""
+    try:
+        count = installer.deleted_from_backfill(0)
+        if count and (position := _published_position(config, name)):
+            is_over = not isinstance(position, BackfillPosition)
+            count = 0 if is_over else installer.deleted_from_backfill(last_number(position))
+    except (SetupError, OperatorError) as e:
+        return f"rows that `bridge init` listed for the backfill cannot be counted ({e.what})"
+    if not count:
+        return None
+    return (
+        f"the backfill had {_events(count)} not known to be published, whose rows were deleted or "
+        "changed after `bridge init`"
+    )
 
 
 def _missed_by_trigger(installer: Installer) -> str | None:

@@ -21,7 +21,7 @@ _NO_TOPIC = "no topic"
 _MAX_HINTS = 8
 _REPORTS_LOSS = re.compile(
     r"backfill_rows_missing|deleted meanwhile are lost|journal orders: dropped|to be dropped"
-    r"|part of the log (that )?cannot be read"
+    r"|part of the log (that )?cannot be read|were deleted or changed after `bridge init`"
 )
 _COMMAND = re.compile(r"`bridge ((?:init|uninstall|cursors (?:reanchor|accept-routing))[^`]*)`")
 
@@ -251,7 +251,7 @@ class Walk:
             for number, event in enumerate(self._events)
             if number not in published and not event.may_be_lost and not _is_parked(event, listed)
         ]
-        assert unreported == [], "these events are lost without a report"
+        assert not unreported, f"the events {unreported} are lost without a report"
 
 
 def _is_parked(event: _Event, listed: str) -> bool:

@@ -114,3 +114,35 @@ def test_a_replay_maps_deleted_rows_of_a_binary_log_by_the_corrected_columns(sta
         (b"7", b"2020-01-02T00:00:00.000Z")
     }
     assert [one["id"][:9] for one in found] == [b"c4ca4238-", b"c81e728d-"]
+
+
+@pytest.mark.parametrize("is_published", [False, True])
+def test_uninstall_counts_the_deleted_rows_of_an_unpublished_backfill(stage, is_published):
+    stage.create_outbox()
+    for key in "abc":
+        stage.write(key, 1)
+    stage.configure()
+    stage.bridge.call("init")
+    if is_published:
+        stage.drain()
+    stage.sql("DELETE FROM outbox WHERE aggregateid <> 'b'")
+    said = stage.bridge.call("uninstall")
+    assert ("the backfill had 2 events not known to be published" in said) != is_published
+
+
+@pytest.mark.parametrize("stage", ["mariadb"], indirect=True)
+@pytest.mark.parametrize("change", ["RENAME COLUMN payload TO body", "ADD COLUMN body json"])
+def test_init_copies_the_rows_that_a_trigger_missed_before_a_rename_or_says_why_not(stage, change):
+    stage.create_outbox()
+    stage.configure(ordering="gaps")
+    stage.bridge.call("init")
+    stage.write("a", 1)
+    stage.sql("DROP TRIGGER bridge_outbox_copy")
+    stage.write("b", 2)
+    stage.sql(f"ALTER TABLE outbox {change}")
+    stage.configure(ordering="gaps", columns={"payload": "body"})
+    said = stage.bridge.end_of_call("init").err
+    stage.drain()
+    is_renamed = change.startswith("RENAME")
+    assert stage.values() == ({"a": [1], "b": [2]} if is_renamed else {"a": [1]})
+    assert ("so they are not published" in said) != is_renamed
