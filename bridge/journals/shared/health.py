@@ -1,8 +1,12 @@
 """The health queries that PostgreSQL, MySQL and SQLite answer from `bridge_state`."""
 
+from collections.abc import Mapping
+
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import Position
 from bridge.journals.ports.health import JournalHealth
+from bridge.journals.ports.losses import RENAMED_KEY, STATEMENT_KEY, TRIGGER_REPAIRED
+from bridge.journals.shared.interruptions import CAUSE_KEY
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.witness import Witness
@@ -20,6 +24,14 @@ class SqlHealth(LazyConnection[Handle], JournalHealth):
     def identity_problem(self, named: JournalIdentity) -> str | None:
         with self._session() as conn:
             return Witness(self._state).problem(conn, named)
+
+    def recorded_losses(self, *, has_trigger: bool) -> Mapping[str, int | None]:
+        """Implement `RecordsLosses`."""
+        with self._session() as conn:
+            if has_trigger:
+                return {TRIGGER_REPAIRED: None} if self._state.has(conn, CAUSE_KEY) else {}
+            found = {key: self._state.get(conn, key) for key in (STATEMENT_KEY, RENAMED_KEY)}
+        return {key: int(at_ms) for key, at_ms in found.items() if at_ms}
 
     def purge_problem(self, position: Position) -> str | None:
         if not self._has_outbox:

@@ -55,6 +55,10 @@ class SqlState(StateTable[Conn]):
         found = self._rows(conn, "get", key=key)
         return str(found[0][0]) if found else None
 
+    def has(self, conn: Conn, key: str) -> bool:
+        """Return whether any relay or table has a value for this key."""
+        return bool(self._rows(conn, "all_values", key=key))
+
     def put(self, conn: Conn, key: str, value: str) -> None:
         self._rows(conn, "write", key=key, value=value)
 

@@ -37,10 +37,12 @@ __all__ = [
 
 REANCHOR = (
     "run `bridge cursors reanchor`: it reports how journal and topics differ, and lets relays "
-    "resume; after `pg_upgrade` add --same-history. If you have emptied the journal on purpose, "
-    "delete its topics or choose another `app` instead"
+    "resume. If you have emptied the journal on purpose, delete its topics or choose another `app` "
+    "instead"
 )
 """The hint for a database that no longer matches the cursor."""
+
+_OR_UPGRADED = f"{REANCHOR}. After PostgreSQL's `pg_upgrade`, re-anchor with --same-history"
 
 NO_TIMELINE = 0
 """The timeline of a server that does not show it. Its table's `identity` checks the cursor."""
@@ -192,7 +194,7 @@ def require_same(
         )
 
 
-def mismatch(relay: tuple[str, str], why: str, hint: str = REANCHOR) -> OperatorError:
+def mismatch(relay: tuple[str, str], why: str, hint: str = _OR_UPGRADED) -> OperatorError:
     """Return the error for a database that does not match the cursor of (app, journal)."""
     app, journal = relay
     return OperatorError(

@@ -48,6 +48,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
+from bridge.journals.ports.losses import STATEMENT_KEY
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.log_silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
@@ -274,6 +275,8 @@ class BinlogJournal:
             if numbering is None or position.last_number >= numbering.last:  # else it is replaced
                 discard_start(live.session, self._reader, e.what, position.taken)
             raise
+        if live.log.take_possible_miss() and self._writes_checkpoint:
+            self._state.put(live.session, STATEMENT_KEY, str(time.time_ns() // 1_000_000))
         if reached:
             self._silence.caught_up()
             self._query_silence.caught_up()

@@ -137,6 +137,11 @@ class LogReader:
         self._end = BinlogPosition(taken, number)
         return LogPage(events, self._end, reached=covered and self._held is None)
 
+    def take_possible_miss(self) -> bool:
+        """Return whether `events_possibly_missed` was logged since the last call."""
+        found, self._transactions.may_have_missed = self._transactions.may_have_missed, False
+        return found
+
     def interrupt(self) -> None:
         """Make another thread's running call fail soon."""
         self._transactions.interrupt()

@@ -104,6 +104,9 @@ class Transactions:
         make: the layout's row mapper.
         limits: a transaction is buffered up to the bytes of a page, and so are all prepared ones.
         skipped: decides about unreadable entries.
+
+    Attributes:
+        may_have_missed: set with each log line `events_possibly_missed`.
     """
 
     def __init__(
@@ -113,6 +116,7 @@ class Transactions:
         self._make = make
         self._limits = limits
         self._skipped = skipped
+        self.may_have_missed = False
         self._log_limiter = LogRateLimiter(_QUIET_S)
         self._stream: BinlogStream | None = None
         self._second: BinlogStream | None = None  # reads another part of the log meanwhile
@@ -283,6 +287,7 @@ class Transactions:
             elif effect is None or effect.stops:
                 self._skipped.skip(error, after)
             elif self._log_limiter.due(effect.how):
+                self.may_have_missed = True
                 _log.warning(
                     "events_possibly_missed", what=error.what, gtids=str(after), hint=_VERIFY
                 )

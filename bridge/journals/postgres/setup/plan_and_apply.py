@@ -36,6 +36,7 @@ from bridge.journals.postgres.setup.required_columns import has_formatted_header
 from bridge.journals.postgres.setup.trials import check_trigger_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
+from bridge.journals.shared.interruptions import CAUSE_KEY
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events, missed_rows
 from bridge.layouts import FixedTags, reference
@@ -106,6 +107,9 @@ def install(
     _require_relay(conn, table, relay_role, standbys)
     found = _precheck(conn, table, start)
     steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
+    if any(_missed_rows(table, found.damage)):  # first, because the repair removes the evidence
+        cause = "`bridge init` has repaired the trigger"
+        PostgresState(("", table.table), table).put(conn, CAUSE_KEY, cause)
     _execute(conn, table, steps, LockRetry(pause, limit_s))
     for risk in _rows_of_unknown_age(conn, table, found.damage):
         _log.warning("install_warning", what=risk.what, hint=risk.hint)

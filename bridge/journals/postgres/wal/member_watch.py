@@ -12,6 +12,7 @@ from typing import Any
 from psycopg import Connection
 
 from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.losses import RENAMED_KEY
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of, tables_like
@@ -52,6 +53,8 @@ class MemberWatch:
         with self._conn.transaction():
             self._conn.execute("SET LOCAL synchronous_commit = local")  # do not wait for standbys
             _record(self._conn, self._names, others, [*known["renamed"], *renamed])
+            if renamed:
+                write_state(self._conn, self._names, RENAMED_KEY, str(time.time_ns() // 1_000_000))
 
 
 def accept_members(conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
