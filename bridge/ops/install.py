@@ -11,10 +11,10 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.ports.purgeable_start import HasPurgeableStart
 from bridge.journals.registry import open_outbox_table
+from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.kafka.factory import kafka_topics
 from bridge.layouts import SentMark
 from bridge.ops.cursors.show import read_cursors
-from bridge.relay.take_over import PollerNote, mark_of
 
 __all__ = ["install_journal", "replace_purged_start"]
 
@@ -56,7 +56,8 @@ def install_journal(
     with closing(open_outbox_table(config, name)) as table:
         if sent is not None:
             marks = table.marks()  # first, so that a row marked during the installation shows
-            note = note._replace(sent=marks.sent, newest=marks.newest)
+            aged_by = age_columns(journal.effective_layout)
+            note = note._replace(sent=marks.sent, newest=marks.newest, aged_by=aged_by)
             left_out = _left_out(name, sent, marks)
         installer.install(relay_role)
         if table.noted_marks() is not None:

@@ -1,10 +1,9 @@
 """The checks before a relay continues a poller's topics: no event twice, and no key moved."""
 
-import json
 from collections.abc import Iterable, Sequence
 from contextlib import closing
 from itertools import filterfalse
-from typing import Final, NamedTuple
+from typing import Final
 
 from bridge.config import Config
 from bridge.core.model.partitioners import KEY_HASHES
@@ -12,6 +11,7 @@ from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox_table import Marks, OutboxTable
 from bridge.journals.registry import open_outbox_table
+from bridge.journals.shared.poller_note import PollerNote, mark_of, parse_note
 from bridge.kafka.admin.topic_identity import cursor_lost, possible_tag_topics, require_empty_topics
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.last_records import last_records
@@ -20,7 +20,7 @@ from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
 
-__all__ = ["PollerNote", "TakeOver", "mark_of"]
+__all__ = ["TakeOver"]
 
 _log = get_logger("bridge.relay")
 
@@ -30,27 +30,6 @@ _START_AFRESH: Final = (
     "stop the poller, then run `bridge uninstall --drop-events` and `bridge init`, which finds "
     "the unsent rows in the table again"
 )
-
-
-class PollerNote(NamedTuple):
-    """What `bridge init` stores of the poller's progress, as a JSON array.
-
-    Attributes:
-        time_ms: when it began, by its own clock.
-        mark: see `mark_of`.
-        sent: `Marks.sent` at that time.
-        newest: `Marks.newest` at that time.
-    """
-
-    time_ms: int
-    mark: Sequence[str]
-    sent: int = 0
-    newest: int = 0
-
-
-def mark_of(sent: SentMark | None) -> list[str]:
-    """Return the column and the values of ``columns.sent``; none if the poller deletes its rows."""
-    return [sent.column, *sent.values] if sent else []
 
 
 class TakeOver:
@@ -189,8 +168,7 @@ class TakeOver:
 
 
 def _note_in(table: OutboxTable) -> PollerNote | None:
-    text = table.noted_marks()
-    return None if text is None else PollerNote(*json.loads(text))
+    return parse_note(table.noted_marks())
 
 
 def _marked_since(sent: SentMark, note: PollerNote, now: Marks) -> str | None:

@@ -62,7 +62,11 @@ def test_the_tables_equal_those_of_init_and_a_store_and_existing_ones_are_kept(u
     bridge = Bridge(tmp_path / "bridge.yaml", tmp_path / "log")
     journal = {"url": url, "layout": "bridge"}
     write_config(
-        bridge.config, app="shop", bootstrap_servers="127.0.0.1:1", journal=journal, partitions=1
+        bridge.config,
+        app="shop",
+        bootstrap_servers="kafka.invalid:1",
+        journal=journal,
+        partitions=1,
     )
     assert "installed" in bridge.call("init")
     assert _schema(url) == migrated

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.integration.poller import PolledOutbox, url_of
+from tests.services.mysql import READABLE_LOG
 
 pytestmark = pytest.mark.extended
 
@@ -44,3 +45,56 @@ def test_uninstall_does_not_call_a_marked_row_deleted(outbox, log):
     said = " ".join(refused.err.split())
     assert (refused.code != 0, "the only copy of 1 event " in said) == (True, True), refused
     assert "2 events that bridge is not known to have published; their rows stay" in said
+
+
+def _insert_marked(outbox, n):
+    insert = "INSERT INTO outbox (topic, message_key, body, sent_at) VALUES (:t, 'a', :b, now())"
+    outbox.sql(insert, t=outbox.topic, b=json.dumps({"n": n}))
+
+
+@pytest.mark.parametrize(
+    ("product", "has_age"),
+    [
+        ("postgresql", True),
+        ("mariadb", True),
+        pytest.param("postgresql", False, marks=pytest.mark.slow),
+    ],
+)
+def test_marked_rows_of_a_lost_log_are_published_or_counted(request, outbox, product, has_age):
+    _insert_marked(outbox, 0)  # the poller's
+    columns = {} if has_age else {"id": None, "event_id": "id", "timestamp": None}
+    outbox.configure_for(log=True, columns=columns)
+    outbox.bridge.call("init")
+    outbox.add("b")
+    outbox.drain()
+    _insert_marked(outbox, 1)
+    outbox.drain()
+    _insert_marked(outbox, 2)
+    if outbox.is_postgres:
+        outbox.sql(
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
+            " WHERE database = current_database() AND NOT temporary"
+        )
+    else:
+        request.getfixturevalue("shared_mysql")(product, **READABLE_LOG).purge_log()
+    outbox.bridge.call("init")
+    said = outbox.bridge.call("cursors", "reanchor", "--yes", "--drop-events")
+    assert "3 rows are marked as sent (1 were at the first" in said
+    assert ("no id or time shows" in said) is not has_age
+    assert outbox.consumed() == {"a": [1, 2] if has_age else [1], "b": [0]}
+    assert _given_up(outbox) == ["reanchor"]
+
+
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_a_repaired_trigger_is_named(outbox):
+    outbox.configure_for(log=False)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    outbox.bridge.call("init")
+    assert outbox.bridge.call("verify").endswith("journal and topics agree\n")
+    outbox.sql(f"DROP TRIGGER bridge_outbox_copy{' ON outbox' if outbox.is_postgres else ''}")
+    outbox.bridge.call("init")
+    if not outbox.is_postgres:
+        assert "agree" not in outbox.bridge.call("cursors", "reanchor", "--yes")
+    assert _given_up(outbox) == ["trigger_repaired"]

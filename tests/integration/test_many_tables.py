@@ -75,6 +75,7 @@ def test_a_table_that_is_renamed_into_the_journal_is_reported(stage):
     assert "tenant_b.outbox was renamed" in stage.bridge.end_of_call("check", "--connect").out
     assert stage.values() == {"tenant_b/x": [2]}
     assert stage.verified() == {"missing": 1, "compared": 1}
+    assert "renamed into the journal" in stage.bridge.end_of_call("verify").out
 
 
 def test_a_pattern_that_matches_no_table_is_refused(stage):

@@ -70,6 +70,10 @@ class BackfillChoice(NamedTuple):
         """The id or time that a listed row must exceed; None if all rows are listed."""
         return None if self.old.are_listed else self.floor
 
+    def marked_above(self, sent_up_to: int | None) -> int | None:
+        """Return the id or time that a listed row with the sent mark must exceed; None: none is."""
+        return None if sent_up_to is None else max(sent_up_to, self.floor or 0)
+
 
 def plan_listing(
     start: str,

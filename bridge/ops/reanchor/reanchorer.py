@@ -17,6 +17,7 @@ from bridge.journals.registry import open_installer, open_outbox_state
 from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
+from bridge.ops.reanchor.marked_rows import describe_marked_rows
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
 
@@ -67,6 +68,8 @@ class Reanchorer(CursorReset):
         self._log_loss = (
             find_log_loss(config, journal, self._cursors) if self._reads_log else LogLoss()
         )
+        lacks_log = self._log_loss.gap is not None
+        self._marked_rows = describe_marked_rows(config, journal) if lacks_log else []
         self._comparison = self._compare(report)
 
     @property
@@ -151,7 +154,7 @@ class Reanchorer(CursorReset):
 
     def _unseen(self) -> list[str]:
         """Describe the events that this re-anchoring cannot read."""
-        unseen = self._log_loss.lines()
+        unseen = [*self._log_loss.lines(), *self._marked_rows]
         if self._config.journals[self._journal].capabilities.numbers_events:
             unseen = unseen or [_NOT_RECOVERED]
         if self._comparison.is_reinstalled:

@@ -34,6 +34,7 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
+from bridge.journals.ports.outbox_table import MARKS_KEY
 from bridge.journals.shared.aged_rows import (
     MAX_SUMMED_ROWS,
     OLD_ROWS_KEY,
@@ -42,6 +43,7 @@ from bridge.journals.shared.aged_rows import (
     plan_listing,
 )
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
+from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.journals.shared.witness import REANCHOR
 
 __all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering"]
@@ -154,7 +156,7 @@ class NumberedStart:
             return Numbering(start, last, listing.floor)
         wanted = "TRUE" if listing.above is None else f"NULLIF(age, 0) > {listing.above}"
         warn_of_unknown_order(snapshot, self._table, sql, wanted)
-        statement = sql.get("install", "keys_in_order", wanted=wanted)
+        statement = self._listing_statement(listing, wanted)
         listed_by = None
         for block in snapshot.blocks(statement, BLOCK_ROWS):
             keys = [(key, number) for (key,), number in zip(block, count(last + 1), strict=False)]
@@ -162,6 +164,15 @@ class NumberedStart:
             last += len(keys)
             listed_by = digested_columns(self._table.layout)
         return Numbering(start, last, listing.floor, listed_by)
+
+    def _listing_statement(self, listing: BackfillChoice, wanted: str) -> str:
+        """Return the query for the `wanted` rows, with the marked ones that are no poller's."""
+        note = parse_note(read_state(self._session, *self._reader).get(MARKS_KEY))
+        above, sql = listing.marked_above(sent_up_to(note, self._table.layout)), self._sql
+        if above is None:
+            return sql.get("install", "keys_in_order", wanted=wanted)
+        wanted = f"{wanted} AND (NOT is_sent OR age > {above:d})"
+        return sql.get("install", "keys_in_order", wanted=wanted, waiting=sql.fill("{sent_or_not}"))
 
     def _remove_logged(self, since: GtidState, until: GtidState, skipped: SkippedEntries) -> None:
         """Take the rows that were inserted between two positions out of the backfill."""

@@ -91,8 +91,8 @@ class MysqlStatements:
         return self.fill(load(file, name), **values)
 
     def fill(self, template: str, **values: str) -> str:
-        """Fill the same placeholders in any template."""
-        return template.format(**self._values, **values)
+        """Fill the same placeholders in any template; `values` take precedence."""
+        return template.format_map(self._values | values)
 
     def raw_id(self, persistence_id: str) -> object:
         """Return the value of the journal's id column that is published as this id."""
@@ -173,9 +173,16 @@ def _sources(
         join = load("backfill", "join_before" if table.reader else "join_keys")
         known = "known.sequence_nr" if table.reader else "known.number"
         numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), known)
-        journal = select(unsent, join.format(key=key, app=app, reader=reader), **numbers)
+        # A log's list decides alone, and it can have rows that are marked as sent.
+        wanted = row.is_event if table.reader else unsent
+        journal = select(wanted, join.format(key=key, app=app, reader=reader), **numbers)
     moment = row.column(layout.id) if layout.id else columns["moment"]
     rising = found.get(layout.id or "")
     age = moment if rising and rising.kind in INTEGER_TYPES else columns["moment"]
-    waiting = select(unsent, "", event_key=key, event_id=row.event_id, moment=moment, age=age)
-    return {"journal": journal, "marked": select("TRUE"), "waiting": waiting}
+    more = {"event_key": key, "event_id": row.event_id, "moment": moment, "age": age}
+    return {
+        "journal": journal,
+        "marked": select("TRUE"),
+        "waiting": select(unsent, "", **more),
+        "sent_or_not": select(row.is_event, "", **more, is_sent=row.is_sent),
+    }

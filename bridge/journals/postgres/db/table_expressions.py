@@ -60,7 +60,9 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
         return sql.SQL(_fill("own_source", journal=name, usable_id=usable_id("raw.persistence_id")))
     if table.reader is not None and table.numbers_events:
         app, journal = map(_literal, table.reader)
-        source, before = stored_source(table).as_string(None), _quoted(table.home, BEFORE_TABLE)
+        # The list decides, and it can have rows that are marked as sent.
+        source = _stored_rows(table, _LOCATION, lambda _: "")
+        before = _quoted(table.home, BEFORE_TABLE)
         return sql.SQL(
             _fill("backfill_source", source=source, before=before, app=app, journal=journal)
         )
@@ -76,15 +78,29 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
     return sql.SQL(_source(table, table.layout, name, _LOCATION | further))
 
 
-def stored_source(table: JournalTable, *more: str) -> sql.Composable:
+def stored_source(table: JournalTable, *more: str, sent_up_to: int | None = None) -> sql.Composable:
     """Return the events in a third-party table as the trigger copies them, with `event_key`.
 
-    Rows that a poller has marked as sent are left out.
+    Rows that a poller has marked as sent are left out, unless their id or time is above
+    `sent_up_to`.
     """
-    further = _LOCATION | {column: column for column in more}
-    unsent = f" AND NOT {is_sent(table.layout, 'raw')}" if table.layout.sent else ""
-    sources = [_source(one, one.layout, _relation(one), further, unsent) for one in table.by_group]
-    return sql.SQL(_union(sources) if sources[1:] else sources[0])
+
+    def unsent(one: JournalTable) -> str:
+        if sent_up_to is None:
+            return f" AND NOT {is_sent(one.layout, 'raw')}" if one.layout.sent else ""
+        moment = event_columns(one, "raw")["moment"]
+        return f" AND (NOT {is_sent(one.layout, 'raw')} OR {moment} > {sent_up_to:d})"
+
+    return sql.SQL(_stored_rows(table, _LOCATION | {column: column for column in more}, unsent))
+
+
+def _stored_rows(
+    table: JournalTable, further: Mapping[str, str], condition: Callable[[JournalTable], str]
+) -> str:
+    sources = [
+        _source(one, one.layout, _relation(one), further, condition(one)) for one in table.by_group
+    ]
+    return _union(sources) if sources[1:] else sources[0]
 
 
 def application_rows(table: JournalTable) -> sql.Composable:

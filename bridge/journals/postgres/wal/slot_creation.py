@@ -13,15 +13,18 @@ import psycopg
 from psycopg import Connection, sql
 
 from bridge.errors import SetupError
+from bridge.journals.ports.outbox_table import MARKS_KEY
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.wal.lockout import lockout_statement
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
 from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, read_state, slot_status
 from bridge.journals.postgres.wal.unlisted_tables import record_unlisted
 from bridge.journals.shared.aged_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
+from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.logs import get_logger
 
 __all__ = [
@@ -173,7 +176,10 @@ def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Number
         return Numbering(start, base, listing.floor)
     if names.table.is_pattern:
         record_unlisted(conn, names)
-    rows = sql.SQL(names.statement("backfill_rows", floor=sql.Literal(listing.above)))
+    newest = sent_up_to(parse_note(read_state(conn, names, MARKS_KEY)), names.table.layout)
+    stored = stored_source(names.table, "xmin", "cmin", sent_up_to=listing.marked_above(newest))
+    floor = sql.Literal(listing.above)
+    rows = sql.SQL(names.statement("backfill_rows", stored=stored, floor=floor))
     statement = names.statement("number_before", base=sql.Literal(base), rows=rows)
     count = conn.execute(statement.encode()).rowcount
     without_order = compose("state", "without_order", journal=rows)

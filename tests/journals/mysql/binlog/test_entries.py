@@ -7,8 +7,10 @@ import pytest
 
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog import compression, transactions
+from bridge.journals.mysql.binlog.health import BinlogHealth
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.factories import SqlTarget
 from bridge.layouts import LAYOUTS
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading, keys
 from tests.journals.mysql.subject import Client, MysqlSubject
@@ -184,6 +186,9 @@ def test_a_statement_whose_triggers_the_relay_cannot_see_is_reported(journal, lo
         journal.commit(("p", 1))
         why = "without the privilege TRIGGER on {}, its triggers cannot be ruled out"
         assert _doubts(reading) == ([("p", 1)], [why.format(far), why.format("others")])
+        target = SqlTarget(journal.table.reader, journal.url, journal.table)
+        with closing(BinlogHealth(target)) as health:
+            assert list(health.recorded_losses(has_trigger=False)) == ["events_possibly_missed"]
     finally:
         logging_mysql.run("DROP USER %s", user)
         logging_mysql.run(f"DROP DATABASE IF EXISTS {user}_far")
