@@ -181,6 +181,8 @@ class OutboxContract:
         subject.commit(("a", 2))
         subject.commit(("a", 4))
         reading.restart()
+        assert reading.journal.read(reading.cursor.position, settle=False).repeated == [("a", 2)]
+        reading.restart()
         assert keys(reading.poll()) == [("a", 4)]
         assert subject.bypassed() == 0
         purge(subject.outbox(), reading.cursor)

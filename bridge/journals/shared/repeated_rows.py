@@ -8,8 +8,8 @@ __all__ = ["hides_repeats"]
 def hides_repeats(display_name: str, *, cleans_up: bool) -> Finding:
     """Return a warning, or an error if the clean-up would delete such a row as published."""
     what = (
-        f"the trigger on {display_name} is older than format 4: it drops a row with the event id, "
-        "key and payload of an earlier one without a report"
+        f"the trigger on {display_name} is older than format 4: it drops a row that repeats an "
+        "earlier event without a report"
     )
     if cleans_up:
         return error(f"{what}, and `delete_after_ms` would delete that row", "run `bridge init`")

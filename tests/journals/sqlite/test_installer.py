@@ -26,6 +26,17 @@ def test_installing_again_changes_nothing(foreign: SqliteSubject) -> None:
     assert foreign.installer().inspect().findings == ()
 
 
+def test_a_trigger_of_format_2_works_with_a_warning_until_init(foreign: SqliteSubject) -> None:
+    foreign.installer().install(None)
+    foreign.run("DROP TRIGGER bridge_outbox_copy")
+    foreign.run(foreign.table.format_2_trigger)
+    found = foreign.installer().inspect()
+    assert (found.errors, len(found.warnings)) == ((), 1)
+    assert "older than format 4" in found.warnings[0].what
+    foreign.installer().install(None)
+    assert foreign.installer().inspect().findings == ()
+
+
 def test_uninstalling_leaves_the_foreign_schema_as_it_was(foreign: SqliteSubject) -> None:
     before = schema_dump(foreign.url)
     foreign.installer().install(None)

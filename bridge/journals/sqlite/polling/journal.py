@@ -183,7 +183,13 @@ class SqliteJournal:
             return Page((), position, position, drained=True)
         id_reuse.check()
         self._make_durable()
-        return Page(rows, position, position.after_row(rows[-1].place), drained=not more)
+        end, repeated = position.after_row(rows[-1].place), {}
+        if self._table.install is not None:
+            bounds = {"after": position.after, "last": end.after}
+            found = conn.execute(self._table.sql("read", "repeats"), bounds)
+            repeated = {id_: RowKey(pid, number) for id_, pid, number in found}
+            rows = [row for row in rows if row.place[0] not in repeated] if repeated else rows
+        return Page(rows, position, end, drained=not more, repeated=[*repeated.values()])
 
     def _require_not_reset(self, conn: sqlite3.Connection, position: SequencePosition) -> None:
         """Refuse ids that have restarted: they would be below the cursor, and never be read."""

@@ -36,6 +36,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         super().__init__(SqliteState(target.relay, table.table), target.retention_ms, kept)
         self._url = target.url
         self._page = table.sql("outbox", "page")
+        self._note = table.sql("outbox", "note")
         self._path = path_of(target.url)
         self._file: tuple[int, int] | None = None
         self._after = 0
@@ -55,8 +56,8 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             conn.execute(_sql("forget_page"))
             conn.execute(self._page, params)
             rows, end = conn.execute(_sql("page_end")).fetchone()
-            for statement in ("leave_waiting", "note", "delete"):
-                conn.execute(_sql(statement))
+            for statement in (_sql("leave_waiting"), self._note, _sql("delete")):
+                conn.execute(statement)
             self._keep_keys(conn, [RowKey(*key) for key in self._run(conn, "page_keys")])
         self._after = end or self._after
         return bool(rows == PURGE_ROWS)

@@ -70,6 +70,7 @@ class SqliteSource(SqlSource):
                 "tags": _SQL["text"].format(column="tags", max_bytes=MAX_TEXT_BYTES),
                 "event_type": _SQL["text"].format(column="event_type", max_bytes=MAX_TEXT_BYTES),
                 "meta": quoted(self._meta),
+                "is_repeat": table.sql("read", "is_repeat"),
                 "key": table.key,
                 "number": table.sql("read", "number"),
             }

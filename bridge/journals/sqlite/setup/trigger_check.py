@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.interruptions import RESTORE_TRIGGER, interrupted_state
+from bridge.journals.shared.repeated_rows import hides_repeats
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.required_columns import table_exists, without_rowid
 from bridge.journals.sqlite.db.state import read_state, write_state
@@ -21,7 +22,8 @@ __all__ = [
     "schema_version",
 ]
 
-_FORMAT = "/* format 2 */"
+_FORMAT = "BEGIN /* format "
+"""Format 1 has no such comment."""
 _APPLICATIONS_OWN = re.compile("(no such|unknown) (function|collation|module|tokenizer)")
 """Errors about extensions that the application loads into its own connections."""
 _AUDITED = "audited"
@@ -43,7 +45,7 @@ def check_trigger(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
             "INSERT",
             "run `bridge init`; writers and relays can keep running",
         )
-    elif not is_current(conn, table):
+    elif _installed(conn)[1] not in (table.trigger, table.format_2_trigger):
         yield error(
             f"trigger {INSERT_TRIGGER} does not match the configuration of {table.table}",
             "run `bridge init`, which replaces it",
@@ -53,6 +55,8 @@ def check_trigger(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
             f"trigger {INSERT_TRIGGER} cannot run, so inserts into {table.table} fail: {failure}",
             "undo that change, or drop the table that it names and run `bridge init`",
         )
+    elif not is_current(conn, table):
+        yield hides_repeats(table.table, cleans_up=False)
 
 
 def is_current(conn: sqlite3.Connection, table: SqliteTable) -> bool:

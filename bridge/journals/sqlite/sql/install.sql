@@ -28,11 +28,8 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 -- purged. A row without a usable key, or with another event's key, gets a stand-in id. That id is a
 -- blob, so that relays of format 1 stop at it.
 CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table}
-WHEN {is_event} AND NOT EXISTS (
-  SELECT 1 FROM bridge_purged AS noted
-  WHERE noted.persistence_id = {persistence_id}
-    AND {sequence_nr} BETWEEN noted.first_nr AND noted.last_nr)
-BEGIN /* format 2 */
+WHEN {is_event}{unless_purged}
+BEGIN /* format {format} */
   INSERT INTO bridge_outbox
     (persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata)
   VALUES (
@@ -40,7 +37,7 @@ BEGIN /* format 2 */
          THEN CAST({stand_in} || CASE WHEN EXISTS (
                 SELECT 1 FROM bridge_outbox AS copied
                 WHERE copied.persistence_id = CAST({stand_in} AS BLOB))
-              THEN hex(randomblob(8)) ELSE '' END AS BLOB)
+              THEN hex(randomblob(8)) ELSE '' END AS BLOB){note_repeat}
          WHEN EXISTS (
                 SELECT 1 FROM bridge_outbox AS copied
                 WHERE copied.persistence_id = {persistence_id} AND copied.sequence_nr = {sequence_nr}
@@ -50,6 +47,17 @@ BEGIN /* format 2 */
     coalesce({sequence_nr}, 0), {payload}, {tags}, {timestamp}, {event_type}, {metadata})
   ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
 END
+
+-- name: is_purged
+EXISTS (
+  SELECT 1 FROM bridge_purged AS noted
+  WHERE noted.persistence_id = {persistence_id}
+    AND {sequence_nr} BETWEEN noted.first_nr AND noted.last_nr)
+
+-- name: note_repeat
+-- The earlier payload is gone, so this may be another event. Relays report the note, and drop it.
+WHEN {is_purged}
+         THEN CAST('bridge-invalid-key:repeated/' || hex(randomblob(8)) || {persistence_id} AS BLOB)
 
 -- name: drop_trigger
 DROP TRIGGER IF EXISTS bridge_outbox_copy

@@ -58,7 +58,7 @@ SELECT persistence_id,
 FROM (SELECT persistence_id, min(sequence_nr) AS first_nr, max(sequence_nr) AS last_nr
       FROM (SELECT persistence_id, sequence_nr, sequence_nr - row_number()
                    OVER (PARTITION BY persistence_id ORDER BY sequence_nr) AS run
-            FROM temp.bridge_page)
+            FROM temp.bridge_page WHERE NOT {is_repeat})
       GROUP BY persistence_id, run) AS runs
 WHERE true
 ON CONFLICT (persistence_id, first_nr) DO UPDATE SET last_nr = excluded.last_nr

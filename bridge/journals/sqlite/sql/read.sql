@@ -34,6 +34,14 @@ NOT EXISTS (SELECT 1 FROM {read_table} AS copied
             WHERE copied.persistence_id = journal.persistence_id
               AND copied.sequence_nr = journal.sequence_nr)
 
+-- name: is_repeat
+-- The trigger's note of a row with the key of a purged event: this prefix, 16 digits and the id.
+(typeof(persistence_id) = 'blob' AND CAST(persistence_id AS TEXT) GLOB 'bridge-invalid-key:repeated/*')
+
+-- name: repeats
+SELECT ordering, substr(CAST(persistence_id AS TEXT), 45), {number} FROM {read_table}
+WHERE ordering > :after AND ordering <= :last AND {is_repeat}
+
 -- name: page
 SELECT {selected}, ordering FROM {read_table}
 WHERE ordering > :after ORDER BY ordering LIMIT :limit

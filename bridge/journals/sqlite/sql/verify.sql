@@ -19,7 +19,7 @@ USING (persistence_id, sequence_nr)
 WHERE {entities} AND {since}
 UNION ALL
 SELECT {key}, {number}, {tags}, ordering, NULL, 1, 0, NULL, NULL, NULL FROM bridge_outbox AS o
-WHERE {entities} AND {since} AND NOT EXISTS (
+WHERE {entities} AND {since} AND NOT {is_repeat} AND NOT EXISTS (
   SELECT 1 FROM {journal} AS j
   WHERE j.persistence_id = o.persistence_id AND j.sequence_nr = o.sequence_nr)
 
