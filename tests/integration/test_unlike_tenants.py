@@ -1,9 +1,11 @@
 """A tenant's table whose columns have other types stops no other table of a pattern."""
 
 import json
+import uuid
 from collections import defaultdict
 
 import pytest
+from sqlalchemy import make_url
 
 from tests.integration.outbox_stage import OutboxStage
 
@@ -106,3 +108,19 @@ def test_tenants_with_other_types_that_come_before_the_backfill_is_read(stage):
     stage.bridge.call("cursors", "reanchor", "--yes")
     assert stage.values() == {f"t_{name}/7": [1] for name in _READABLE}
     assert stage.verified() == {"parked": 2, "compared": 4}
+
+
+def test_a_later_tenant_that_the_relay_may_not_read_does_not_stop_the_backfill(stage):
+    role = f"relay_{uuid.uuid4().hex[:8]}"
+    columns = {key: value for key, value in _COLUMNS.items() if key != "sent"}
+    stage.configure(table="t_*", columns=columns)
+    stage.sql(f"CREATE ROLE {role} LOGIN REPLICATION")
+    _create(stage, {"usual": {}})
+    _write(stage, ["usual"], 1)
+    stage.bridge.call("init", "--relay-role", role)
+    _create(stage, {"later": {}})
+    _write(stage, ["later"], 1)
+    url = make_url(stage.url).set(username=role).render_as_string(hide_password=False)
+    stage.configure(table="t_*", columns=columns, url=url)
+    stage.drain()
+    assert stage.values() == {"t_usual/7": [1], "t_later/7": [1]}

@@ -50,7 +50,7 @@ from bridge.journals.postgres.wal.slot_copy import SlotCopy
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.journals.postgres.wal.unfit_tables import rows_of_members
-from bridge.journals.postgres.wal.unlisted_tables import unlisted_rows
+from bridge.journals.postgres.wal.unlisted_tables import for_backfill, unlisted_rows
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.log_silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
@@ -87,7 +87,6 @@ class WalJournal(PostgresReader):
         catch_up = self._connect(" catch-up", unfiltered=True)
         with self._errors("opening"):
             self._table = self._state.locate(conn)
-            self._queries = ReadQueries(self._table, self._limits)
             try:
                 identity = self._witness.establish(conn, cursor.identity if cursor else None)
             except OperatorError:
@@ -95,6 +94,9 @@ class WalJournal(PostgresReader):
                 self._require_intact_slot(conn)
                 raise
             names, slot = require_slot(conn, self._table)
+            self._table = for_backfill(conn, names)
+            names = WalNames(self._table, names.slot)
+            self._queries = ReadQueries(self._table, self._limits)
             # Before the inspection, which would only ask to undo the cause of missed rows.
             watch = self._watch(conn, names)
             if watch is not None:

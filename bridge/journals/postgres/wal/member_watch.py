@@ -76,7 +76,7 @@ def check_members(conn: Connection[Any], table: JournalTable) -> Iterator[Findin
         yield error(what, "correct `schema`, `table` or `columns`, or create the first table")
     for member in members:
         for problem in wrong_columns(table, catalog.columns(conn, member.oid)):
-            what = f"{member} does not fit its layout, and its new rows are parked: {problem}"
+            what = f"{member} does not fit its layout, so its new rows may be parked: {problem}"
             yield warning(
                 what, "fix the table and run `bridge dlq replay`, or narrow `schema` or `table`"
             )

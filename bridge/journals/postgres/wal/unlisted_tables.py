@@ -5,19 +5,24 @@
 
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from psycopg import Connection, sql
 
 from bridge.journals.ports.findings import Finding, warning
+from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of
 from bridge.journals.postgres.wal.publication_watch import write_state
 from bridge.journals.postgres.wal.slot import WalNames, read_state
 
-__all__ = ["check_unlisted", "record_unlisted", "unlisted_rows"]
+__all__ = ["check_unlisted", "for_backfill", "record_unlisted", "unlisted_rows"]
 
 _KEY = "unlisted_tables"
 """In `bridge_state`: the number of rows by table; null if the role could not count them."""
+
+_LISTED_KEY = "listed_tables"
+"""In `bridge_state`: schema and name of the tables whose rows the backfill has."""
 
 _HINT = (
     "if consumers need them, fix the table, replay its parked rows and discard those that stay "
@@ -36,6 +41,18 @@ def record_unlisted(conn: Connection[Any], names: WalNames) -> None:
     unlisted = (one for one in members_of(conn, table) if one[1:3] not in listed)
     counts = {str(one): count for one in unlisted if (count := _count(conn, names, one)) != 0}
     write_state(conn, names, _KEY, json.dumps(counts))
+    write_state(conn, names, _LISTED_KEY, json.dumps(table.members))
+
+
+def for_backfill(conn: Connection[Any], names: WalNames) -> JournalTable:
+    """Return the journal without the later tables that the role may not read; the log has them."""
+    table = names.table
+    if not table.is_pattern or (text := read_state(conn, names, _LISTED_KEY)) is None:
+        return table
+    needed = set(map(tuple, json.loads(text)))
+    needed |= {one[1:3] for one in members_of(conn, table) if one.is_readable}
+    groups = (g._replace(tables=tuple(filter(needed.__contains__, g.tables))) for g in table.groups)
+    return replace(table, groups=tuple(one for one in groups if one.tables) or table.groups)
 
 
 def unlisted_rows(conn: Connection[Any], names: WalNames) -> int:
