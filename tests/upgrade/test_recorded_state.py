@@ -63,7 +63,8 @@ def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(
         db.execute("PRAGMA journal_mode = wal")
         db.executescript(_recorded(version, "sql", app))
 
-        assert ("bridge init" in bridge.call("check", "--connect")) == (version == 1)
+        warning = "has format 1" if version == 1 else "is older than format 4"
+        assert warning in bridge.call("check", "--connect")
         bridge.call("relay", "--until-caught-up")
         assert published() == ["a/1", "a/2", "a/3", "b/1"]
 
