@@ -92,7 +92,7 @@ def test_rows_of_unknown_age_need_a_decision(outbox):
     outbox.write("old", 1)
     outbox.configure(start="now")
     outbox.bridge.call("init")
-    outbox.write("a", 1, delete=True)
+    outbox.write("a", 1)
     outbox.drain()
     outbox.write("a", 2)
     _lose_the_log(outbox)
@@ -111,15 +111,17 @@ def test_rows_of_unknown_age_need_a_decision(outbox):
 
 
 @_SLOW_ON_BINLOG
-def test_a_gap_is_only_named_if_an_outbox_table_has_every_published_row(outbox):
+def test_a_gap_is_refused_although_an_outbox_table_has_every_published_row(outbox):
     outbox.configure()
     outbox.bridge.call("init")
     outbox.write("a", 1)
     outbox.drain()
-    outbox.write("a", 2)
+    outbox.write("a", 2, delete=True)
+    outbox.write("a", 3)
     _renew_the_log(outbox)
-    assert "not compared" in outbox.bridge.call(*_REANCHOR)
-    assert outbox.values() == {"a": [1, 2]}
+    assert "--drop-events" in _refused(outbox, *_REANCHOR)
+    assert "not compared" in outbox.bridge.call(*_REANCHOR, "--drop-events")
+    assert outbox.values() == {"a": [1, 3]}
     assert "given_up_at_ms" in _coverage(outbox)
 
 

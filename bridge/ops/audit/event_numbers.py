@@ -9,7 +9,6 @@ from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.envelope.digest import stored_digests
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.user_headers import header_name, with_user_headers
-from bridge.journals.ports.verify import SourceEvent
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cut_over_of, read_parked, topic_names
@@ -25,7 +24,6 @@ _TABLES = """
 CREATE TABLE known (
   pid BLOB, id INTEGER, payload INTEGER, topic TEXT, number INTEGER, source INTEGER, time INTEGER);
 CREATE INDEX known_event ON known (pid, id);
-CREATE TABLE kept (pid BLOB, id INTEGER, PRIMARY KEY (pid, id)) WITHOUT ROWID;
 """
 _ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?, ?, ?)"
 _NO_ID = event_id_digest(b"")
@@ -40,9 +38,6 @@ _RECORD, _LETTER, _OTHER = range(3)
 _IS_PUBLISHED = f"""
 SELECT 1 FROM known WHERE pid = ?1 AND id = ?2 AND coalesce(payload, ?3) = ?3
   AND (source = {_LETTER} OR source = {_RECORD} AND topic = ?4) LIMIT 1
-"""
-_ALL_KEPT = f"""
-SELECT min(kept.pid IS NOT NULL) FROM known LEFT JOIN kept USING (pid, id) WHERE source = {_RECORD}
 """
 _NO_PAYLOAD = stored_digests(None, {})[0]
 
@@ -123,14 +118,6 @@ class EventNumbers(TempDatabase):
     def is_published(self, row: JournalRow, topic: str | None) -> bool:
         """Return whether the event was parked, or is in the topic, under whichever number."""
         return bool(self._rows(_IS_PUBLISHED, (*self.identity_of(row), topic)))
-
-    def are_all_kept(self, rows: Iterable[SourceEvent]) -> bool:
-        """Return whether there are records, and each one's event is among the table's rows."""
-        keys = (
-            (one.persistence_id, event_id_digest((one.event_id or "").encode())) for one in rows
-        )
-        self._insert("INSERT OR IGNORE INTO kept VALUES (?, ?)", keys)
-        return bool(self._rows(_ALL_KEPT)[0][0])
 
     def _add_topics(
         self,

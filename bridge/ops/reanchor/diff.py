@@ -12,11 +12,9 @@ from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
-from bridge.journals.ports.heads import NoHeads
 from bridge.journals.registry import (
     open_health,
     open_outbox_state,
-    open_verify_source,
     renumbering_of,
     trigger_numbers_events,
 )
@@ -174,13 +172,9 @@ class TopicDiff:
     def deletes_rows(self) -> bool:
         """Return whether the application deletes rows, as far as the topics show.
 
-        An outbox table without records is assumed to. A journal that only lacks its newest events
-        was restored.
+        An outbox table is assumed to. A journal that only lacks its newest events was restored.
         """
-        if self._numbers is not None:
-            with closing(open_verify_source(self._config, self._journal, None, NoHeads)) as table:
-                return not self._numbers.are_all_kept(table.rows())
-        if self._index.has_deleted():
+        if self._numbers is not None or self._index.has_deleted():
             return True
         return self.findings.count(Difference.LOST) > 0 and not self.matched
 
