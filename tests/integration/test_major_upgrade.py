@@ -278,6 +278,7 @@ def test_a_seal_of_messages_keeps_writers_out_until_the_last_one_is_lifted(manag
         first.bridge.call("resume")
         wait_until(lambda: first.values() == {"a": [1, 2]}, 60, "the relay goes on")
         running.check_alive()
+    assert "reanchor" in first.bridge.end_of_call("verify", "--json").json["coverage"]["given_up"]
 
 
 @pytest.mark.extended

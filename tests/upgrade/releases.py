@@ -1,9 +1,11 @@
 """The released code, from the repository's history."""
 
+import os
 import subprocess
+import sys
 from pathlib import Path
 
-__all__ = ["RELEASES", "extract"]
+__all__ = ["RELEASES", "extract", "run_released"]
 
 RELEASES = {"0.1.0": "e5c4f27", "0.2.0": "eff6f43", "0.3.0": "5b95784"}
 
@@ -15,3 +17,9 @@ def extract(release: str, folder: Path) -> None:
         command, cwd=Path(__file__).parents[2], capture_output=True, check=True
     )
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
+
+
+def run_released(folder, bridge, *arguments):
+    """Run a command of the code in `folder` with the configuration of `bridge`."""
+    command = [sys.executable, "-m", "bridge", "-c", str(bridge.config), *arguments]
+    subprocess.run(command, check=True, cwd=folder, env={"PATH": os.environ["PATH"]})

@@ -3,9 +3,7 @@
 These tests need the repository's history.
 """
 
-import os
 import subprocess
-import sys
 from functools import partial
 
 import psycopg
@@ -16,7 +14,7 @@ from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
 from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
-from tests.upgrade.releases import RELEASES
+from tests.upgrade.releases import RELEASES, run_released
 from tests.upgrade.test_released_code import DRIVERS, EVENTS
 from tests.waiting import wait_until
 
@@ -32,11 +30,6 @@ def neon_url(database_url):
     with psycopg.connect(database_url, autocommit=True) as conn:
         conn.execute(f"ALTER DATABASE {conn.info.dbname} SET neon.timeline_id = 'abc'")
     return database_url
-
-
-def _run_released(folder, bridge, *arguments):
-    command = [sys.executable, "-m", "bridge", "-c", str(bridge.config), *arguments]
-    subprocess.run(command, check=True, cwd=folder, env={"PATH": os.environ["PATH"]})
 
 
 @pytest.mark.parametrize("released", list(RELEASES)[-1:], indirect=True)
@@ -69,7 +62,7 @@ def test_the_previous_release_takes_over_and_hands_back(
     def add(entity, number, payload="'{}'"):
         sql(f"INSERT INTO events VALUES ('{entity}', {number}, {payload}, 'red', 1700000000000)")
 
-    old = partial(_run_released, released, bridge)
+    old = partial(run_released, released, bridge)
 
     def published():
         records = TopicReader(servers, f"{app}.").read()
@@ -117,7 +110,7 @@ def test_the_previous_release_ignores_the_receipts_of_the_clean_up(
     request, released, tmp_path, kafka, app, database
 ):
     stage = OutboxStage(tmp_path, request.getfixturevalue(database), kafka.bootstrap_servers, app)
-    old, columns = partial(_run_released, released, stage.bridge), {"timestamp": "at"}
+    old, columns = partial(run_released, released, stage.bridge), {"timestamp": "at"}
     stage.sql(
         "CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text,"
         " payload text, at timestamp DEFAULT CURRENT_TIMESTAMP)"

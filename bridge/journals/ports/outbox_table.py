@@ -84,7 +84,8 @@ class OutboxTable(Protocol):
         A row that a trigger should have copied is listed only if it was, or is marked as sent.
 
         Args:
-            only_read: apply the same rule to the log, which costs a lookup for each row.
+            only_read: leave out the rows that `confirm` would call unread, which costs a lookup
+                for each row.
         """
 
     def confirm(
@@ -92,7 +93,8 @@ class OutboxTable(Protocol):
     ) -> Confirmation:
         """Check the listed rows that `old_rows` would still list.
 
-        A row was read if it has a receipt, or a number up to `last_number` in the backfill.
+        From a log, a row was read if it has a receipt, or a number up to `last_number` in the
+        backfill. With a trigger it was, unless it may have repeated an earlier event unnoticed.
         """
 
     def orphans(self, limit: int) -> Sequence[str]:

@@ -7,6 +7,7 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.journals.ports.outbox_table import MARKS_KEY, Confirmation, OutboxTable
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.repeated_rows import UNCHECKED_KEY, UUID
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.witness import Witness
 from bridge.logs import get_logger
@@ -27,11 +28,12 @@ _log = get_logger("bridge.journals")
 _log_limiter = LogRateLimiter(600.0)
 
 
-def confirmation(found: Sequence[Sequence[Any]]) -> Confirmation:
+def confirmation(found: Sequence[Sequence[Any]], *, has_receipts: bool) -> Confirmation:
     """Sort listed rows that are followed by their digest, event id, and whether they were read."""
     read = [row for row in found if row[-1]]
     unread = [row[-2] for row in found if not row[-1]]
-    return Confirmation([row[:-3] for row in read], [row[-3] for row in read], unread)
+    keys = [row[-3] for row in read] if has_receipts else []
+    return Confirmation([row[:-3] for row in read], keys, unread)
 
 
 def warn_of_no_receipts(display_name: str, cause: str) -> None:
@@ -73,6 +75,11 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
     def require_identity(self, identity: JournalIdentity, /) -> None:
         with self._session() as conn:
             Witness(self._state).establish(conn, identity)
+
+    def _repeats(self) -> dict[str, object]:
+        """Return the parameters of the condition that a row repeats no event unnoticed."""
+        with self._session() as conn:
+            return {"unchecked": int(self._installed.get(conn, UNCHECKED_KEY) or 0), "uuid": UUID}
 
     def _conditions(self, parked: Collection[str]) -> dict[str, object]:
         """Return the parameters of the condition that a row may be deleted.

@@ -1,8 +1,19 @@
-"""The finding for an older trigger, which leaves no trace of a row that repeats an event."""
+"""Rows that repeat an event without a trace, because the trigger was missing, failed or was old."""
+
+from typing import Final
 
 from bridge.journals.ports.findings import Finding, error, warning
 
-__all__ = ["hides_repeats"]
+__all__ = ["UNCHECKED_KEY", "UUID", "hides_repeats"]
+
+UNCHECKED_KEY: Final = "repeats_unchecked"
+"""The key in `bridge_state` of the number up to which an event may have been repeated unnoticed.
+
+A row with the key of such an event may be a new one, so the clean-up keeps it.
+"""
+
+UUID: Final = "^[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}$"
+"""Matches an event id that no new event gets again."""
 
 
 def hides_repeats(display_name: str, *, cleans_up: bool) -> Finding:

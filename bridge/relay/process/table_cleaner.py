@@ -42,8 +42,9 @@ _ORPHANS_PERIOD_MS = 3_600_000.0
 _NAMED_ROWS = 10
 _UNREAD_HINT = (
     "they bypassed the log, were changed after their insert, or were read without "
-    "`delete_after_ms`. `bridge verify` finds the unpublished ones: write those again, and delete "
-    "the rows yourself"
+    "`delete_after_ms`. `bridge verify` finds the unpublished ones. With a trigger, they predate "
+    "its repair or upgrade, and are unpublished only if the table's ids had restarted. Write those "
+    "again, and delete the rows yourself"
 )
 
 T = TypeVar("T")

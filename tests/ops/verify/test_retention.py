@@ -112,6 +112,7 @@ def test_reanchor_publishes_what_is_certainly_missing_and_asks_about_the_rest(tr
     assert _reanchor(trimmed, "--if-unknown", "skip")[0] == 0
     report = trimmed.verify(0)
     assert (report["records"], report["expired"]) == (5, 4)
+    assert list(report["coverage"]["given_up"]) == ["reanchor"]
 
     assert _reanchor(trimmed, "--if-unknown", "publish")[0] == 0
     assert trimmed.differences(0) == {"late": 1}  # a/1, after a/4

@@ -58,16 +58,19 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
 
     Args:
         logged: returns the GTIDs of all visible transactions; None without ordering binlog.
+        has_trigger: returns whether the trigger has seen every row since `bridge init`.
     """
 
     def __init__(
         self,
         target: SqlTarget[MysqlTable],
         logged: Callable[[MysqlSession], GtidState] | None = None,
+        has_trigger: Callable[[MysqlSession, MysqlTable], bool] | None = None,
     ) -> None:
         self._url = target.url
         self._table = table = target.table
         self._logged = logged
+        self._has_trigger = has_trigger
         super().__init__(
             MysqlState(target.relay, table.table),
             MysqlState(table.reader or ("", table.table), table.table),
@@ -100,23 +103,30 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
 
     def old_rows(self, parked: Collection[str], limit: int, *, only_read: bool = False) -> Listing:
         session = self._connected()
-        name = "old_read_rows" if only_read else "old_rows"
-        statement = self._statement(session, name if self._logged else "old_copied_rows")
-        rows = session.rows(statement, {**self._conditions(parked), "limit": limit})
+        params = self._conditions(parked) | self._repeats() | {"limit": limit}
         if self._logged:
+            name = "old_read_rows" if only_read else "old_rows"
+            rows = session.rows(self._statement(session, name), params)
             return Listing(rows, BinlogPosition(self._logged(session)))
+        name = "old_unrepeated_rows" if only_read and params["unchecked"] else "old_copied_rows"
+        rows = session.rows(self._statement(session, name), params)
+        # A row that the trigger has missed may have the key of an event that cursors have passed.
+        if rows and self._has_trigger and not self._has_trigger(session, self._table):
+            rows = ()
         copies = sorted({row[-1] for row in rows} - {None})
         return Listing(rows, GapsPosition(0).after_ids(copies))
 
     def confirm(
         self, rows: Sequence[Sequence[Any]], parked: Collection[str], last_number: int
     ) -> Confirmation:
-        if not (self._logged and rows):
+        params = self._conditions(parked) | _keys(rows) | {"last_number": last_number}
+        params |= self._repeats()
+        if not (rows and (self._logged or params["unchecked"])):
             return Confirmation(rows)
         session = self._connected()
-        params = self._conditions(parked) | _keys(rows) | {"last_number": last_number}
         found = session.rows(self._statement(session, "confirm"), params)
-        return confirmation([(*row, decoded(id_), was_read) for *row, id_, was_read in found])
+        named = [(*row, decoded(id_), was_read) for *row, id_, was_read in found]
+        return confirmation(named, has_receipts=self._logged is not None)
 
     def orphans(self, limit: int) -> Sequence[str]:
         session, params = self._connected(), {**self._conditions(()), "limit": limit}
@@ -162,19 +172,18 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             may_go += f" AND {load(_FILE, 'not_repeated').format(repeat_key=repeat_key)}"
         parts = {
             "key": row.listed_key,
+            "event_id": row.event_id,
+            "event_key": row.event_key,
             "is_sent": row.is_sent,
             "collation": exact_collation(session),
+            "journal_table": quoted(table),
+            "primary_key": ", ".join(primary),
+            "may_go": may_go,
+            "old_receipts": load(_FILE, "old_receipts"),
         }
-        return load(_FILE, name).format(
-            **parts,
-            was_read=load(_FILE, "was_read").format(**parts),
-            old_receipts=load(_FILE, "old_receipts"),
-            event_id=row.event_id,
-            journal_table=quoted(table),
-            primary_key=", ".join(primary),
-            event_key=row.event_key,
-            may_go=may_go,
-        )
+        was_read = load(_FILE, "was_read" if self._logged else "is_no_repeat").format(**parts)
+        copied = load(_FILE, "copied_rows").format(**parts)
+        return load(_FILE, name).format(**parts, was_read=was_read, copied_rows=copied)
 
     def _is_old(self, row: RowExpressions, found: Mapping[str, MysqlColumn]) -> str:
         """A row without a time is never old, unless any age will do."""

@@ -63,7 +63,7 @@ class Triggers:
     @property
     def are_current(self) -> bool:
         """Whether `init` would create the same triggers."""
-        return not self._hides_repeats and all(
+        return not self.hide_repeats and all(
             name in self.installed
             and self.installed[name].body.startswith(needed.label)
             and FORMAT_3_HANDLER in self.installed[name].body
@@ -71,7 +71,8 @@ class Triggers:
         )
 
     @property
-    def _hides_repeats(self) -> bool:
+    def hide_repeats(self) -> bool:
+        """Whether they drop a row that repeats an event without a trace, as before format 4."""
         return self._table.has_keys and not any(
             REPEATED in one.body for one in self.installed.values()
         )
@@ -135,7 +136,7 @@ class Triggers:
                     "INSERT",
                     _UPGRADE,
                 )
-        if self.needed and self._hides_repeats:
+        if self.needed and self.hide_repeats:
             cleans_up = self._table.delete_after_ms is not None
             yield hides_repeats(self._table.table, cleans_up=cleans_up)
 

@@ -17,6 +17,7 @@ from bridge.journals.mysql.setup.older_rows import UNLISTED, reserving
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
+from bridge.journals.shared.repeated_rows import UNCHECKED_KEY
 from bridge.logs import get_logger
 
 __all__ = [
@@ -134,6 +135,9 @@ def copying(
         if not is_new and not triggers.have_format_2:
             found += _keys_of_copies(table, sql)
         found.append(load("install", "keep_last_number"))
+        if not is_new and (options.missed or triggers.hide_repeats):
+            place = {"table": literal(table.table), "key": literal(UNCHECKED_KEY)}
+            found.append(load("install", "note_unchecked").format(**place))
     repairs = not is_new and options.missed and all_have_keys(session, table, triggers.state)
     if repairs or (is_new and options.start != "now"):
         wanted = "TRUE" if is_new else load("install", "is_unknown")

@@ -34,6 +34,10 @@ WHERE ordering > 0 AND LEFT(metadata, 1) = '{{' ORDER BY ordering DESC LIMIT {li
 -- name: keep_last_number
 INSERT IGNORE INTO bridge_keys (number) SELECT @bridge_last FROM DUAL WHERE @bridge_last > 0
 
+-- name: note_unchecked
+-- Up to this number, an event may have been repeated by a row that left no trace.
+REPLACE INTO bridge_state (app, journal, `key`, value) VALUES ('', {table}, {key}, @bridge_last)
+
 -- name: is_unknown
 waiting.event_key IS NOT NULL
 AND NOT EXISTS (SELECT 1 FROM bridge_keys AS known WHERE known.event_key = waiting.event_key)

@@ -38,6 +38,12 @@ AND NOT (%(stand_ins)s AND LOCATE(%(stand_in)s, CONVERT({id} USING binary)) = 1)
 -- name: old_rows
 SELECT {primary_key}, {key}, NULL FROM {journal_table} AS raw WHERE {may_go} LIMIT %(limit)s
 
+-- name: is_no_repeat
+-- A key's number tells whether the trigger has seen every later row with that key.
+({is_sent} OR CONVERT({event_id} USING utf8mb4) REGEXP %(uuid)s
+ OR (SELECT earliest.number > %(unchecked)s FROM bridge_keys AS earliest
+     WHERE earliest.event_key = {event_key} LIMIT 1))
+
 -- name: was_read
 -- LIMIT keeps these index lookups.
 ({is_sent}
@@ -79,12 +85,18 @@ GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
 DELETE noted FROM bridge_before AS noted FORCE INDEX (PRIMARY)
 WHERE noted.app = %(app)s AND noted.journal = %(journal)s AND noted.persistence_id IN %(receipts)s
 
--- name: old_copied_rows
+-- name: copied_rows
 -- A copy's id is its key's number. Without a copy, a row is published or part of the backfill.
 SELECT {primary_key}, {key}, copied.ordering FROM {journal_table} AS raw
 LEFT JOIN bridge_keys AS known ON known.event_key = {event_key}
 LEFT JOIN bridge_outbox AS copied ON copied.ordering = known.number
-WHERE {may_go} AND (known.number IS NOT NULL OR {is_sent}) LIMIT %(limit)s
+WHERE {may_go} AND (known.number IS NOT NULL OR {is_sent})
+
+-- name: old_copied_rows
+{copied_rows} LIMIT %(limit)s
+
+-- name: old_unrepeated_rows
+{copied_rows} AND {was_read} LIMIT %(limit)s
 
 -- name: settings
 -- MySQL raises the wait to 1 s. In UTC no hour occurs twice.

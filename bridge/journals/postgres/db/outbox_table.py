@@ -1,6 +1,6 @@
 """Count the marked rows of an outbox table in PostgreSQL, and delete its published ones."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
@@ -18,6 +18,7 @@ from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, Journa
 from bridge.journals.postgres.db.table_expressions import (
     application_rows,
     event_columns,
+    event_id_text,
     invalid_text,
     is_event,
     is_sent,
@@ -106,8 +107,8 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         return distinct_tags(self._table.layout, lists, tag_limit)
 
     def old_rows(self, parked: Collection[str], limit: int, *, only_read: bool = False) -> Listing:
-        params = {**self._conditions(parked), "limit": limit}
-        name = "old_read_rows" if only_read and self._table.reader else "old_rows"
+        params = self._conditions(parked) | self._repeats() | {"limit": limit}
+        name = "old_read_rows" if only_read and self._may_be_unread(params) else "old_rows"
         with self._session() as conn:
             rows = conn.execute(self._statement(name), params).fetchall()
             return Listing(rows, self._head(conn))
@@ -115,11 +116,13 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     def confirm(
         self, rows: Sequence[Sequence[Any]], parked: Collection[str], last_number: int
     ) -> Confirmation:
-        if self._table.reader is None:
-            return Confirmation(rows)
         params = self._conditions(parked) | _locations(rows) | {"last_number": last_number}
+        params |= self._repeats()
+        if not self._may_be_unread(params):
+            return Confirmation(rows)
         with self._session() as conn:
-            return confirmation(conn.execute(self._statement("confirm"), params).fetchall())
+            found = conn.execute(self._statement("confirm"), params).fetchall()
+        return confirmation(found, has_receipts=self._table.reader is not None)
 
     def orphans(self, limit: int) -> Sequence[str]:
         if self._table.reader is None:
@@ -141,6 +144,9 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             return conn.execute(self._statement("delete"), params).rowcount
         return 0
 
+    def _may_be_unread(self, params: Mapping[str, object]) -> bool:
+        return self._table.reader is not None or bool(params["unchecked"])
+
     def _head(self, conn: _Conn) -> Position:
         if self._table.reader is not None:
             [(lsn,)] = conn.execute(load(_FILE)["wal_end"].encode())
@@ -155,20 +161,22 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             for name, text in event_columns(table, "raw").items()
         }
         sent = with_parameters(sql.SQL(is_sent(table.layout, "raw")))
-        was_copied = compose(
-            _FILE,
-            "was_copied",
-            is_sent=sent,
-            key=columns["event_key"],
-            outbox=parameter_safe(table.read_schema, table.read_table),
-            purged=parameter_safe(table.home, PURGED_TABLE),
+        event_id = with_parameters(
+            sql.SQL(f"coalesce({event_id_text(table, 'raw') or 'NULL'}, '')")
         )
+        copies = {
+            "is_sent": sent,
+            "key": columns["event_key"],
+            "event_id": event_id,
+            "outbox": parameter_safe(table.read_schema, table.read_table),
+            "purged": parameter_safe(table.home, PURGED_TABLE),
+        }
         may_go = compose(
             _FILE,
             "may_go",
             is_event=with_parameters(sql.SQL(is_event(table.layout, "raw"))),
             is_old=self._is_old(columns["timestamp"]),
-            was_seen=_TRUE if table.reader else sql.SQL(was_copied),
+            was_seen=_TRUE if table.reader else sql.SQL(compose(_FILE, "was_copied", **copies)),
             id=columns["persistence_id"],
         )
         parts = receipt_names(table) | {
@@ -176,10 +184,12 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "may_go": sql.SQL(may_go),
             "is_sent": sent,
             "key": sql.SQL("encode({}, 'hex')").format(columns["event_key"]),
-            "event_id": columns.get("event_id", sql.NULL),
+            "event_id": event_id,
         }
         for part in ("is_listed", "was_read", "old_receipts"):
             parts[part] = sql.SQL(compose(_FILE, part, **parts))
+        if table.reader is None:
+            parts["was_read"] = sql.SQL(compose(_FILE, "is_no_repeat", **copies))
         return compose(_FILE, name, **parts)
 
     def _is_old(self, time: sql.Composable) -> sql.Composable:

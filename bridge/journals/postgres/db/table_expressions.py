@@ -26,6 +26,7 @@ from bridge.layouts.references import SCHEMA, TABLE
 __all__ = [
     "application_rows",
     "event_columns",
+    "event_id_text",
     "event_key",
     "invalid_text",
     "is_event",
@@ -162,7 +163,7 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
     stored_id = columns["persistence_id"]
     stored_nr = columns["sequence_nr"] if layout.sequence_nr else "NULL::bigint"
     payload = columns["payload"] if layout.binary else stored_bytes(columns["payload"])
-    event_id = f"{dialect.value(raw, layout.identity)}::text" if layout.identity else None
+    event_id = event_id_text(table, raw)
     rising = f"{raw}.{_quoted(layout.id)}" if layout.id else None
     time = columns["timestamp"] if layout.timestamp else None
     # Derived from the content, so that a row and its copy get the same stand-in.
@@ -190,6 +191,12 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
         "moment": rising if rising and table.rising_id else f"coalesce({time or 0}, 0)",
         "event_key": event_key(event_id, stored_id, payload) if event_id else _NO_BYTES,
     }
+
+
+def event_id_text(table: JournalTable, raw: str) -> str | None:
+    """Return SQL for the event id of the row aliased `raw`; None if the layout names none."""
+    name = table.layout.identity
+    return f"{_dialect(table.home).value(raw, name)}::text" if name else None
 
 
 def row_age(table: JournalTable) -> sql.Composable:

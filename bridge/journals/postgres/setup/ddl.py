@@ -32,6 +32,7 @@ from bridge.journals.postgres.setup.repair import (
     begin_repair,
     copy_waiting,
     finish_waiting,
+    note_older_trigger,
     repairs,
 )
 from bridge.journals.postgres.setup.triggers import (
@@ -196,6 +197,7 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: b
         outbox_function(names, function, layout, traits, sees_moves=sees_moves),
         # Rows of a tag table are written after the event, and exist only at commit time.
         *_trigger(names, trigger, event, deferred=layout.tag_table is not None),
+        *note_older_trigger(names),
         *([] if layout.sequence_nr else copy_waiting(names, traits.waiting)),
         names.install("record"),
         names.install("record_snapshot"),

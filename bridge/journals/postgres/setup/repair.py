@@ -16,9 +16,17 @@ from bridge.journals.postgres.setup.bypassed_rows import (
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.triggers import NO_CTID, UNCOPIED, TableTraits, WaitingRows
+from bridge.journals.shared.repeated_rows import UNCHECKED_KEY
 from bridge.layouts import Layout
 
-__all__ = ["begin_repair", "copy_waiting", "finish_waiting", "repairs", "unknown_age_query"]
+__all__ = [
+    "begin_repair",
+    "copy_waiting",
+    "finish_waiting",
+    "note_older_trigger",
+    "repairs",
+    "unknown_age_query",
+]
 
 _FILE = "repair"
 _RESERVED = sql.Literal(10**10)
@@ -53,6 +61,12 @@ def finish_waiting(names: Names, waiting: WaitingRows) -> list[str]:
     return [statement, names.fill(_FILE, "end_waiting")]
 
 
+def note_older_trigger(names: Names) -> list[str]:
+    """Return the statements for rows that a trigger before format 4 has seen, under the lock."""
+    cause = _part(names, "hid_repeats", not_installed=_part(names, "not_installed"))
+    return _note_unchecked(names, cause)
+
+
 def begin_repair(names: Names, damage: Damage) -> list[str]:
     """Return statements that keep relays from reading until `repairs` have run."""
     return [names.fill(_FILE, "begin_repair", damage=sql.Literal(damage.name))] if damage else []
@@ -62,7 +76,10 @@ def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: b
     """Return the statements to run once the trigger is correct. They block no writer."""
     table, layout = names.table, names.table.layout
     has_outbox = table.install == "outbox"
-    statements = _complete_copies(names, layout, traits) if has_outbox else []
+    uncopied = _part(names, "has_uncopied", uncopied=sql.Literal(UNCOPIED))
+    cause = sql.SQL("true") if damage >= Damage.MISSED else uncopied
+    statements = _note_unchecked(names, cause) if has_outbox and damage else []
+    statements += _complete_copies(names, layout, traits) if has_outbox else []
     if damage >= Damage.MISSED:
         statements += _recover(names, damage)
     if has_outbox and layout.sequence_nr and (partitioned or layout.updates_rows):
@@ -85,6 +102,12 @@ def unknown_age_query(names: Names, damage: Damage) -> str | None:
     source, missed = _missed_rows(names, damage)
     parts = {"missed": sql.SQL(missed), "above_floor": _part(names, "above_floor")}
     return names.fill(_FILE, "unknown_age", source=source, **parts)
+
+
+def _note_unchecked(names: Names, cause: sql.Composable) -> list[str]:
+    if names.table.layout.identity is None:
+        return []
+    return [names.fill(_FILE, "note_unchecked", key=sql.Literal(UNCHECKED_KEY), cause=cause)]
 
 
 def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[str]:

@@ -40,6 +40,13 @@ AND NOT (%(stand_ins)s AND starts_with(({id}) COLLATE "C", %(stand_in)s))
               EXISTS (SELECT FROM {purged} WHERE purged_key = own_key OFFSET 0) AS is_purged
        FROM (SELECT {key} AS own_key OFFSET 0) AS keyed OFFSET 0) AS known)
 
+-- name: is_no_repeat
+-- A key's first number tells whether the trigger has seen every later row with that key.
+({is_sent} OR {event_id} COLLATE "C" ~ %(uuid)s
+ OR (SELECT coalesce((SELECT min(first_nr) FROM {purged} WHERE purged_key = own_key),
+                     (SELECT sequence_nr FROM {outbox} WHERE event_key = own_key)) > %(unchecked)s
+     FROM (SELECT {key} AS own_key OFFSET 0) AS keyed))
+
 -- name: was_read
 -- Two equalities, because IN would compute the digest again for each of the reader's entries.
 ({is_sent}

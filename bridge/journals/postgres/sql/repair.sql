@@ -8,6 +8,21 @@ ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 -- name: end_repair
 DELETE FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'repair'
 
+-- name: note_unchecked
+-- Up to this number, an event may have been repeated by a row that left no trace.
+INSERT INTO {state} (app, journal, key, value)
+SELECT '', {table_text}, {key}, last_value::text FROM {sequence} WHERE is_called AND ({cause})
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
+-- name: hid_repeats
+-- The installed trigger is older than format 4.
+NOT ({not_installed}) AND NOT EXISTS (
+  SELECT FROM {state} WHERE app = '' AND journal = {table_text}
+    AND CASE WHEN key = 'format' THEN (value::json ->> 'format')::int >= 4 END)
+
+-- name: has_uncopied
+EXISTS (SELECT FROM {read_table} WHERE starts_with(persistence_id, {uncopied}))
+
 -- name: copy_rows
 -- {rows} has the columns of a source, the number of each copy as `nr` and its order as `place`.
 INSERT INTO {read_table} ({copy_columns})
