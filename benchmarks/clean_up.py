@@ -6,14 +6,12 @@ writer's rate is its commits per second of waiting for them.
 
 import argparse
 import time
-import uuid
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping
 from functools import partial
 from statistics import median
 from typing import NamedTuple
 
-from benchmarks.harness.outbox import Workload, open_cursor, payload_of
+from benchmarks.harness.outbox import PlainOutbox, open_cursor
 from benchmarks.harness.publishers import deploy_bridge
 from benchmarks.harness.report import table
 from benchmarks.harness.rounds import rotated
@@ -26,23 +24,6 @@ __all__: list[str] = []
 _ROWS_PER_S = 1_000
 _ROWS_PER_COMMIT = 5
 _LOG = {POSTGRES: "wal", MARIADB: "binlog"}
-_CREATE = """CREATE TABLE outbox (id char(36) PRIMARY KEY, aggregatetype varchar(255) NOT NULL,
-  aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload text)"""
-
-
-@dataclass(frozen=True)
-class _Outbox(Workload):
-    def prepare(self, url: str) -> None:
-        with open_cursor(url) as cursor:
-            cursor.execute(_CREATE)
-
-    def insert(self, numbers: Iterable[int]) -> str:
-        rows = (
-            f"('{uuid.uuid4()}','{self.tags[0]}','order-{n % self.entities}','Placed',"
-            f"'{payload_of(n)}')"
-            for n in numbers
-        )
-        return f"INSERT INTO outbox VALUES {','.join(rows)}"
 
 
 class _Run(NamedTuple):
@@ -65,7 +46,7 @@ def main() -> None:
             ordering = "auto" if options.trigger else _LOG[product]
             with start_database(product) as database:
                 run = partial(_run, database, kafka, options.seconds)
-                plain = {"layout": "debezium-outbox", "ordering": ordering}
+                plain = {"ordering": ordering}
                 sides = {"kept": plain, "deleted": plain | {"delete_after_ms": 0}}
                 runs: dict[str, list[_Run]] = {name: [] for name in sides}
                 for number in range(options.rounds):
@@ -78,7 +59,7 @@ def main() -> None:
 def _run(
     database: Database, kafka: KafkaBroker, seconds: int, journal: Mapping[str, object]
 ) -> _Run:
-    workload, commits = _Outbox(), seconds * _ROWS_PER_S // _ROWS_PER_COMMIT
+    workload, commits = PlainOutbox(), seconds * _ROWS_PER_S // _ROWS_PER_COMMIT
     with (
         open_trial(database, kafka, partial(deploy_bridge, journal), workload) as trial,
         open_cursor(trial.url) as cursor,

@@ -112,7 +112,8 @@ def _writers(product: str, installs: _Installs, workload: Workload) -> Iterator[
             create_table(url)
             workload.prepare(url)
             if journal:
-                stack.enter_context(deploy_bridge(journal, Pipeline("bench", url, _UNUSED_BROKER)))
+                pipeline = Pipeline("bench", url, _UNUSED_BROKER, workload)
+                stack.enter_context(deploy_bridge(journal, pipeline))
             writers[name] = _Writer(stack.enter_context(open_cursor(url)), workload)
         yield writers
 

@@ -9,9 +9,9 @@ __all__ = ["draw_chart"]
 
 _COLUMNS = {
     "rows_per_s": ("Drain, rows/s", "higher is better"),
-    "cpu_us": ("CPU per row", "lower is better"),
+    "quiet_database": ("Database CPU", "of a core, at 20 events/s"),
     "peak_mb": ("Peak memory", "lower is better"),
-    "p99_ms": ("Latency, p99", "lower is better"),
+    "p99_ms": ("Latency, p99", "at 1,000 rows/s"),
 }
 _MARGIN, _LABEL_WIDTH, _COLUMN_WIDTH, _BAR_WIDTH, _ROW_HEIGHT = 16, 140, 175, 100, 22
 _HEAD_HEIGHT = 44
@@ -27,16 +27,17 @@ text { font: 13px sans-serif; fill: #1f2328 }
 
 
 def draw_chart(comparisons: Sequence[Comparison]) -> str:
-    """Return the chart of the comparisons that have drains. Bars of a column share a scale."""
-    drawn = [c for c in comparisons if any("rows_per_s" in side for side in c.sides.values())]
+    """Return the chart of the plain outbox table on one broker. A column has one scale."""
+    drawn = [c for c in comparisons if c.brokers == 1 and not c.is_numbered]
     width = 2 * _MARGIN + _LABEL_WIDTH + len(_COLUMNS) * _COLUMN_WIDTH
     height = _HEAD_HEIGHT + _MARGIN + _ROW_HEIGHT * sum(1 + len(c.sides) for c in drawn)
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}"'
         f' viewBox="0 0 {width} {height}" role="img">',
-        "<title>bridge beside Debezium</title>",
+        "<title>bridge beside Debezium, on a plain outbox table</title>",
         f"<style>{_STYLE}</style>",
         f'<rect class="page" width="{width}" height="{height}" rx="6"/>',
+        _text(_MARGIN, _MARGIN + 10, "Plain outbox table", "head"),
     ]
     rows = list(_rows(drawn))
     for y, label, figures in rows:

@@ -1,15 +1,14 @@
-"""The application's outbox table and its rows.
+"""The application's table and its rows: a plain outbox table, or events with sequence numbers."""
 
-The table has the layout ``actor-ts``, which every ordering reads.
-"""
-
+import random
 import sqlite3
 import time
+import uuid
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, ClassVar
 
 import psycopg
 
@@ -17,7 +16,7 @@ from tests.services.mysql import connect_mysql
 
 __all__ = [
     "LAYOUT",
-    "TABLE",
+    "PlainOutbox",
     "Workload",
     "create_table",
     "fill",
@@ -27,11 +26,12 @@ __all__ = [
 ]
 
 LAYOUT = "actor-ts"
-TABLE = "events"
 
-_CREATE = f"""CREATE TABLE {TABLE} (persistence_id varchar(255) NOT NULL,
+_CREATE = """CREATE TABLE events (persistence_id varchar(255) NOT NULL,
   sequence_nr bigint NOT NULL, payload text, tags text, timestamp bigint NOT NULL,
   PRIMARY KEY (persistence_id, sequence_nr))"""
+_CREATE_PLAIN = """CREATE TABLE {table} (id {uuid} PRIMARY KEY, aggregatetype varchar(255) NOT NULL,
+  aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload {json})"""
 _PAYLOAD_BYTES = 200
 _PAYLOAD = '{"row":"%09d","note":"' + "x" * (_PAYLOAD_BYTES - 29) + '"}'
 _NUMBER = slice(8, 18)
@@ -42,12 +42,18 @@ _FILL_WRITERS = 2
 
 @dataclass(frozen=True)
 class Workload:
-    """Numbered rows that go round the entities and the tags.
+    """Events with sequence numbers, which go round the entities and the tags.
 
     Attributes:
+        layout: bridge's name for the table's columns.
+        routed: the columns with the event id, the key and the topic, for Debezium.
         topics: number of tags; each has a topic.
         partitions: of each topic.
     """
+
+    table: ClassVar[str] = "events"
+    layout: ClassVar[str] = LAYOUT
+    routed: ClassVar[tuple[str, str, str]] = ("sequence_nr", "persistence_id", "tags")
 
     entities: int = 20_000
     topics: int = 1
@@ -70,7 +76,36 @@ class Workload:
             for n in numbers
         )
         columns = "persistence_id, sequence_nr, payload, tags, timestamp"
-        return f"INSERT INTO {TABLE} ({columns}) VALUES {','.join(rows)}"
+        return f"INSERT INTO events ({columns}) VALUES {','.join(rows)}"
+
+
+@dataclass(frozen=True)
+class PlainOutbox(Workload):
+    """Rows of the outbox table in Debezium's manual, which has no sequence number and no time."""
+
+    table: ClassVar[str] = "outbox"
+    layout: ClassVar[str] = "debezium-outbox"
+    routed: ClassVar[tuple[str, str, str]] = ("id", "aggregateid", "aggregatetype")
+
+    def prepare(self, url: str) -> None:
+        types = ("uuid", "jsonb") if url.startswith("postgresql") else ("char(36)", "json")
+        with open_cursor(url) as cursor:
+            for table in self.tables:
+                cursor.execute(_CREATE_PLAIN.format(table=table, uuid=types[0], json=types[1]))
+
+    @property
+    def tables(self) -> list[str]:
+        """Each statement writes to any one of them."""
+        return [self.table]
+
+    def insert(self, numbers: Iterable[int]) -> str:
+        tags = self.tags
+        rows = (
+            f"('{uuid.uuid4()}','{tags[n % self.topics]}','order-{n % self.entities}','Placed',"
+            f"'{payload_of(n)}')"
+            for n in numbers
+        )
+        return f"INSERT INTO {random.choice(self.tables)} VALUES {','.join(rows)}"
 
 
 def payload_of(number: int) -> str:

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from ruamel.yaml import YAML
 
-from benchmarks.harness.outbox import LAYOUT, TABLE
+from benchmarks.harness.outbox import Workload
 from benchmarks.harness.servers import MARIADB, POSTGRES
 from tests.hostile.relays import Bridge, Relay
 from tests.services.debezium import (
@@ -42,10 +42,8 @@ _DEBEZIUM_OPTIONS = {
     "producer.override.batch.size": "262144",
     "key.converter": _STRING_CONVERTER,
     "value.converter": _STRING_CONVERTER,
-    "transforms.outbox.table.field.event.id": "sequence_nr",
-    "transforms.outbox.table.field.event.key": "persistence_id",
-    "transforms.outbox.route.by.field": "tags",
 }
+_ROUTER_KEYS = ("table.field.event.id", "table.field.event.key", "route.by.field")
 
 
 @dataclass(frozen=True)
@@ -55,7 +53,7 @@ class Pipeline:
     name: str
     url: str
     bootstrap_servers: str
-    partitions: int = 6
+    workload: Workload
 
 
 class Publisher(Protocol):
@@ -115,11 +113,12 @@ def deploy_bridge(
     journal: Mapping[str, object], pipeline: Pipeline, shards: int = 1
 ) -> Iterator[Publisher]:
     """Run `bridge init`. Settings other than the journal's keys and `shards` are the defaults."""
+    workload = pipeline.workload
     config = {
         "app": pipeline.name,
         "kafka": {"bootstrap_servers": pipeline.bootstrap_servers},
-        "journals": {"orders": {"url": pipeline.url, "layout": LAYOUT, **journal}},
-        "topics": {"partitions": pipeline.partitions},
+        "journals": {"orders": {"url": pipeline.url, "layout": workload.layout, **journal}},
+        "topics": {"partitions": workload.partitions},
         "relay": {"shards": shards},
     }
     with tempfile.TemporaryDirectory() as folder:
@@ -165,16 +164,16 @@ def start_worker(product: str, bootstrap_servers: str) -> AbstractContextManager
 
 
 @contextmanager
-def deploy_debezium(
-    worker: ConnectWorker, pipeline: Pipeline, options: Mapping[str, str] | None = None
-) -> Iterator[Publisher]:
-    """Configure a tuned connector with the outbox event router; `options` override its own."""
-    on_postgres = pipeline.url.startswith("postgresql")
+def deploy_debezium(worker: ConnectWorker, pipeline: Pipeline) -> Iterator[Publisher]:
+    """Configure a tuned connector with the outbox event router."""
+    on_postgres, workload = pipeline.url.startswith("postgresql"), pipeline.workload
+    schema = "public" if on_postgres else database_of(pipeline.url)
+    routed = zip(_ROUTER_KEYS, workload.routed, strict=True)
     options = {
         **_DEBEZIUM_OPTIONS,
-        "table.include.list": f"{'public' if on_postgres else database_of(pipeline.url)}.{TABLE}",
+        **{f"transforms.outbox.{key}": column for key, column in routed},
+        "table.include.list": f"{schema}.{workload.table}",
         "transforms.outbox.route.topic.replacement": f"{pipeline.name}.${{routedByValue}}",
-        **(options or {}),
     }
     config = (outbox_connector if on_postgres else mariadb_outbox_connector)(pipeline.url, options)
     connector = _Connector(worker, pipeline.name, config)

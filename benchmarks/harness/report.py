@@ -1,13 +1,16 @@
 """Formats results as Markdown tables."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from statistics import median, quantiles
 from typing import NamedTuple
 
 from benchmarks.harness.sides import DEBEZIUM
 
 __all__ = [
+    "DATABASE_COST",
     "FIGURES",
+    "OTHER_COST",
+    "SPEED",
     "Comparison",
     "figures_table",
     "label_of",
@@ -18,13 +21,24 @@ __all__ = [
     "value_of",
 ]
 
-FIGURES = {
+SPEED = {
     "rows_per_s": ("rows/s", "{:,.0f}"),
     "cpu_us": ("CPU per row", "{:.1f} µs"),
     "peak_mb": ("memory", "{:,.0f} MB"),
     "p50_ms": ("p50", "{:.1f} ms"),
     "p99_ms": ("p99", "{:.1f} ms"),
 }
+_LOADS = ("idle", "quiet", "busy")
+DATABASE_COST = {
+    **{f"{load}_database": (f"database, {load}", "{:.1f} %") for load in _LOADS},
+    **{f"{load}_p50_ms": (f"p50, {load}", "{:.1f} ms") for load in _LOADS[1:]},
+}
+OTHER_COST = {
+    f"{load}_{part}": (f"{part}, {load}", "{:.1f} %")
+    for part in ("relay", "broker")
+    for load in _LOADS
+}
+FIGURES = SPEED | DATABASE_COST | OTHER_COST
 """Figure → its heading and format."""
 
 
@@ -34,6 +48,7 @@ class Comparison(NamedTuple):
     product: str
     brokers: int
     rounds: Mapping[str, Mapping[str, Sequence[float]]]
+    is_numbered: bool = False
 
     @property
     def sides(self) -> Mapping[str, Mapping[str, float]]:
@@ -45,8 +60,9 @@ class Comparison(NamedTuple):
 
     @property
     def title(self) -> str:
-        """The database, and the cluster if it has several brokers."""
-        return self.product + (f", {self.brokers} brokers" if self.brokers > 1 else "")
+        """The database, and how the cluster or the table differs from the usual one."""
+        brokers = f", {self.brokers} brokers" if self.brokers > 1 else ""
+        return self.product + brokers + (", sequence numbers" if self.is_numbered else "")
 
 
 def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -72,31 +88,32 @@ def value_of(figure: str, value: float) -> str:
     return FIGURES[figure][1].format(round(value, -2) if figure == "rows_per_s" else value)
 
 
-def figures_table(comparisons: Sequence[Comparison]) -> str:
+def figures_table(comparisons: Sequence[Comparison], columns: Collection[str] = SPEED) -> str:
     """Return the absolute values of all sides."""
     rows = (
         [comparison.title, label_of(side)]
-        + [value_of(name, figures[name]) if name in figures else "" for name in FIGURES]
+        + [value_of(name, figures[name]) if name in figures else "" for name in columns]
         for comparison in comparisons
         for side, figures in comparison.sides.items()
+        if not figures.keys().isdisjoint(columns)
     )
-    return table(["", "", *(heading for heading, _ in FIGURES.values())], rows)
+    return table(["", "", *(FIGURES[name][0] for name in columns)], rows)
 
 
-def ratios_table(comparisons: Sequence[Comparison]) -> str:
+def ratios_table(comparisons: Sequence[Comparison], columns: Collection[str] = SPEED) -> str:
     """Return the median and the range of bridge's ratios to Debezium within a round."""
     rows = (
         [comparison.title, label_of(side)]
         + [
             ratio_with_range(figures[name], baseline[name]) if name in figures else ""
-            for name in FIGURES
+            for name in columns
         ]
         for comparison in comparisons
         if (baseline := comparison.rounds.get(DEBEZIUM))
         for side, figures in comparison.rounds.items()
-        if side != DEBEZIUM
+        if side != DEBEZIUM and not figures.keys().isdisjoint(columns)
     )
-    return table(["ratio to Debezium", "", *(heading for heading, _ in FIGURES.values())], rows)
+    return table(["ratio to Debezium", "", *(FIGURES[name][0] for name in columns)], rows)
 
 
 def ratio_with_range(values: Sequence[float], baseline: Sequence[float]) -> str:

@@ -32,6 +32,7 @@ class Trial:
     topics: Topics
     publisher: Publisher
     first_row: int
+    kafka: KafkaBroker
 
 
 class Watchdog:
@@ -64,11 +65,11 @@ def open_trial(
     with outbox_database(database) as url:
         workload.prepare(url)
         fill(url, workload, range(workload.topics))
-        with deploy(Pipeline(name, url, kafka.bootstrap_servers, workload.partitions)) as publisher:
+        with deploy(Pipeline(name, url, kafka.bootstrap_servers, workload)) as publisher:
             publisher.start()
             watchdog = Watchdog(publisher)
             while (published := sum(map(bool, topics.stable_offsets()))) < workload.topics:
                 watchdog.observe(published)
                 time.sleep(_POLL_S)
-            yield Trial(url, workload, topics, publisher, first_row=workload.topics)
+            yield Trial(url, workload, topics, publisher, workload.topics, kafka)
     kafka.delete_topics(name)

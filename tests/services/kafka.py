@@ -83,6 +83,11 @@ class KafkaBroker:
         self._ports = list(ports)
         self._closed = False
 
+    @property
+    def pids(self) -> list[int]:
+        """The brokers' processes; they must run on this machine."""
+        return [runner.pid for runner in self._runners]
+
     def start(self, node: int | None = None) -> None:
         """Start stopped nodes with their existing data, and wait until they serve."""
         for runner in self._chosen(node):
