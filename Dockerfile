@@ -1,5 +1,7 @@
 # The base must provide Python 3.11 or newer with venv and pip, and glibc.
 ARG BASE=python:3.11-slim-bookworm
+# 1 adds mysqlclient, which needs a Debian base. It is under the GPL, so it is left out by default.
+ARG MYSQLCLIENT=0
 
 FROM ${BASE} AS build
 # Database drivers to include; see [project.optional-dependencies] in pyproject.toml.
@@ -11,8 +13,15 @@ COPY bridge bridge
 # The constraints select the library versions that the tests ran with.
 RUN python -m venv /opt/bridge \
  && /opt/bridge/bin/pip install --quiet --no-cache-dir --constraint constraints.txt ".[${EXTRAS}]"
+ARG MYSQLCLIENT
+RUN if [ "${MYSQLCLIENT}" = 1 ]; then apt-get update -q \
+ && apt-get install -y -q --no-install-recommends gcc libc6-dev libmariadb-dev pkg-config \
+ && /opt/bridge/bin/pip install --quiet --no-cache-dir 'mysqlclient>=2.2,<3'; fi
 
 FROM ${BASE}
+ARG MYSQLCLIENT
+RUN if [ "${MYSQLCLIENT}" = 1 ]; then apt-get update -q \
+ && apt-get install -y -q --no-install-recommends libmariadb3 && rm -rf /var/lib/apt/lists/*; fi
 LABEL org.opencontainers.image.title="journal-bridge" \
       org.opencontainers.image.description="Relays events from event-sourcing journals to Kafka" \
       org.opencontainers.image.licenses="Apache-2.0"

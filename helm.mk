@@ -4,13 +4,14 @@ VERSION := $(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 
 .PHONY: image chart-schema chart-tools test-chart test-cluster
 
-# make image [IMAGE=name:tag] [BASE=python image] [EXTRAS=postgres,mysql] [ENGINE=podman]
+# make image [IMAGE=name:tag] [BASE=python image] [EXTRAS=postgres,mysql] [MYSQLCLIENT=1] [ENGINE=podman]
 IMAGE ?= journal-bridge:$(VERSION)
 ENGINE ?= $(firstword $(foreach engine,docker podman buildah,$(shell command -v $(engine))))
 image:
 	@[ -n "$(ENGINE)" ] || { echo 'make image needs docker, podman or buildah' >&2; exit 1; }
 	$(ENGINE) build $(BUILD_FLAGS) $(if $(BASE),--build-arg BASE='$(BASE)') \
-	  $(if $(EXTRAS),--build-arg EXTRAS='$(EXTRAS)') --tag '$(IMAGE)' .
+	  $(if $(EXTRAS),--build-arg EXTRAS='$(EXTRAS)') \
+	  $(if $(MYSQLCLIENT),--build-arg MYSQLCLIENT='$(MYSQLCLIENT)') --tag '$(IMAGE)' .
 
 # Regenerates values.schema.json. Run it after a change to the configuration keys or the values.
 chart-schema: $(VENV)/.ready
