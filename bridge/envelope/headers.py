@@ -132,12 +132,17 @@ class Kind(NamedTuple):
 
 
 class HeaderParts(NamedTuple):
-    """For each of some rows: its key, the key's hash, its kind, and the size of its headers."""
+    """For each of some rows: its key, the key's hash, its kind, and the size of its headers.
+
+    Attributes:
+        metadata: the encoded headers of each row's metadata; empty if no row has any.
+    """
 
     keys: list[bytes]
     hashes: list[int]
     kinds: list[Kind]
     sizes: list[int]
+    metadata: list[bytes]
 
 
 class _KeyHashes(dict[str, int]):
@@ -160,8 +165,7 @@ class HeaderFactory:
         self._source = ("ce_source", source)
         self._hashes = _KeyHashes(key_hash)
         self._kinds: dict[_KindKey, Kind] = {}
-        self._name_size = lru_cache(_MAX_NAMES)(_name_size)
-        self._framed_name = lru_cache(_MAX_NAMES)(framed)
+        self._framed_name = lru_cache(_MAX_NAMES)(_framed_name)
         self._last_time = (0, _time_header(0))
 
     def envelope(self, row: JournalRow) -> "Envelope":
@@ -169,10 +173,10 @@ class HeaderFactory:
         key, kind_key = row.persistence_id.encode(), (row.event_type, row.content_type, row.tags)
         kind = self._kinds.get(kind_key) or self._kind(kind_key)
         [headers] = self.headers((row,), (kind,))
-        metadata_size, nul_in_metadata = self._measure(row.metadata)
-        if 0 in key or kind.has_nul or nul_in_metadata:
+        metadata = self._framed_metadata(row.metadata)
+        if 0 in key or kind.has_nul or 0 in metadata:
             headers = encode_nul_values(headers)
-        size = kind.size + 3 * len(key) + metadata_size
+        size = kind.size + 3 * len(key) + len(metadata)
         return key, self._hashes[row.persistence_id], headers, size
 
     def parts(self, columns: Sequence[Sequence[Any]]) -> HeaderParts | None:
@@ -181,15 +185,17 @@ class HeaderFactory:
         try:
             keys = list(map(str.encode, ids))
             kinds = self.kinds(zip(event_types, content_types, tags, strict=True))
-            measured = list(map(self._measure, metadata)) if any(metadata) else []
+            encoded = list(map(self._framed_metadata, metadata)) if any(metadata) else []
         except (UnicodeEncodeError, ReservedHeaderError):
             return None
-        if 0 in b"".join(keys) or any(map(_HAS_NUL, kinds)) or any(nul for _, nul in measured):
+        if 0 in b"".join(keys) or any(map(_HAS_NUL, kinds)):
+            return None
+        # The length of an empty value is a zero too.
+        if 0 in b"".join(encoded) and any("\0" in value for _, value in chain(*metadata)):
             return None
         sizes = [kind[2] + 3 * len(key) for key, kind in zip(keys, kinds, strict=True)]
-        if measured:
-            sizes = [size + more for size, (more, _) in zip(sizes, measured, strict=True)]
-        return HeaderParts(keys, list(map(self._hashes.__getitem__, ids)), kinds, sizes)
+        sizes = list(map(add, sizes, map(len, encoded))) if encoded else sizes
+        return HeaderParts(keys, list(map(self._hashes.__getitem__, ids)), kinds, sizes, encoded)
 
     def kinds(self, keys: Iterable[_KindKey]) -> list[Kind]:
         """Return the kind of each event type, content type and tags. Raises UnicodeEncodeError."""
@@ -273,14 +279,6 @@ class HeaderFactory:
             found += self._framed_name(name) + VARINTS[len(data)] + data
         return found
 
-    def _measure(self, metadata: Iterable[tuple[str, str]]) -> tuple[int, bool]:
-        """Return the size of the metadata's headers, and whether a value holds U+0000."""
-        size, has_nul = 0, False
-        for name, value in metadata:
-            size += self._name_size(name) + len(value if value.isascii() else value.encode())
-            has_nul = has_nul or "\0" in value
-        return size, has_nul
-
     def _kind(self, key: _KindKey) -> Kind:
         event_type, content_type, tags = key
         type_header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
@@ -320,13 +318,13 @@ def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
     return found
 
 
-def _name_size(name: str) -> int:
-    """Return the size of a metadata header without its value; raise if the name is not allowed."""
+def _framed_name(name: str) -> bytes:
+    """Encode the name of a metadata header; raise if it is not allowed."""
     if is_own_header(name) or name == CONTENT_TYPE_HEADER:
         raise ReservedHeaderError(name)
     if "\0" in name:
         raise HeaderNameError(repr(name))
-    return len(name.encode()) + HEADER_FRAME
+    return framed(name)
 
 
 def is_reserved(name: str) -> bool:

@@ -264,7 +264,7 @@ class RowEncoder:
             return None
         if (parts := self._headers.parts(columns)) is None:
             return None
-        keys, hashes, kinds, header_sizes = parts
+        keys, hashes, kinds, header_sizes, metadata = parts
         sizes = [
             _OVERHEAD + len(key) + len(payload) + size
             for key, payload, size in zip(keys, payloads, header_sizes, strict=True)
@@ -278,7 +278,7 @@ class RowEncoder:
             for target, key_hash in zip(map(used.__getitem__, tags), hashes, strict=True)
         ]
         sent_ms = times if self._event_times else [SEND_TIME] * len(rows)
-        records = LazyRecords(self._headers, rows, keys, kinds, partitions, sent_ms)
+        records = LazyRecords(self._headers, rows, keys, kinds, partitions, sent_ms, metadata)
         if formatter:
             if (formatted := formatter.format_block(records)) is None:
                 return None

@@ -5,7 +5,9 @@ the end of each row's sort key. So the number is committed with the records, and
 read again after a crash gets the same one.
 """
 
+from collections.abc import Sequence
 from dataclasses import replace
+from operator import add
 
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position, WalPosition
 from bridge.core.model.rows import JournalRow, Page, UnreadableRow, new_row
@@ -18,7 +20,7 @@ def numbered(page: Page) -> Page:
     if not isinstance(page.end, WalPosition | BinlogPosition):
         raise TypeError(f"{page.end} is no position in a log")
     last = last_number(page.window)
-    rows = [_with_number(row, number) for number, row in enumerate(page.rows, start=last + 1)]
+    rows = _with_numbers(page.rows, last + 1) if page.rows else []
     return replace(page, rows=rows, end=replace(page.end, last_number=last + len(rows)))
 
 
@@ -32,7 +34,12 @@ def last_number(position: Position | None) -> int:
     return 0
 
 
-def _with_number(row: JournalRow, number: int) -> JournalRow:
-    pid, _, payload, tags, time, kind, media, metadata, place = row
-    found = new_row((pid, number, payload, tags, time, kind, media, metadata, (*place, number)))
-    return row.with_values(found) if type(row) is UnreadableRow else found
+def _with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:
+    ids, _, *others, places = zip(*rows, strict=True)
+    numbers = list(range(first, first + len(rows)))
+    numbered_places = map(add, places, zip(numbers))
+    found = list(map(new_row, zip(ids, numbers, *others, numbered_places, strict=True)))
+    if UnreadableRow not in map(type, rows):
+        return found
+    pairs = zip(rows, found, strict=True)
+    return [old.with_values(new) if type(old) is UnreadableRow else new for old, new in pairs]

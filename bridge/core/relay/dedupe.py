@@ -73,8 +73,10 @@ class DedupeWindow:
         for count, row in enumerate(rows):
             persistence_id, sequence_nr = row[0], row[1]
             run = self._young.get(persistence_id)
-            if run is not None and run.head + 1 == sequence_nr:  # nearly always
+            if run is not None and run.head + 1 == sequence_nr:  # an event store
                 run.head = sequence_nr
+            elif run is not None and sequence_nr > run.head:  # numbers that all entities share
+                run.advance(sequence_nr)
             elif (head := self.head(persistence_id)) is None or sequence_nr > head:
                 self.observe(persistence_id, sequence_nr)
             else:
