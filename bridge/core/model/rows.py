@@ -1,7 +1,7 @@
 """Rows and pages as journal readers return them."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -154,6 +154,10 @@ class Page:
         repeated: the keys of the rows that were left out, because an earlier event has their key.
         originals: returns the `Original` of some of `rows`, by sequence number, if it is still
             known. Any thread may call it; it raises as a read does.
+        wait: blocks until a log has rows after `end`, for at most some seconds, and only until a
+            file descriptor is readable. It may return sooner.
+        probe: asks cheaply whether a table may have rows after `end`. Like `wait`, it checks no
+            precondition, raises as a read does, and is valid until the next `read` or `attach`.
     """
 
     rows: Sequence[JournalRow]
@@ -171,3 +175,5 @@ class Page:
     missing: int = 0
     repeated: Sequence[RowKey] = ()
     originals: Callable[[Sequence[JournalRow]], Mapping[int, Original]] | None = None
+    wait: Callable[[float, int], None] | None = field(default=None, compare=False)
+    probe: Callable[[], bool] | None = field(default=None, compare=False)

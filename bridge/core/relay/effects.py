@@ -109,12 +109,14 @@ class ReadPage:
 
     Attributes:
         parked: the persistence ids that are parked once all earlier pages are committed.
+        wait_ms: how long the reader may first wait for its log to deliver a row.
     """
 
     generation: int
     position: Position
     settle: bool
     parked: frozenset[str] = field(default=frozenset(), compare=False)
+    wait_ms: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,6 +264,7 @@ class PageRead(Generic[R]):
         passed: the number of skipped rows, which this relay does not publish.
         late, stalled, rests, checkpoint, pending, blocked, log, missing, repeated: as in `Page`.
         without_topic: the keys of an outbox table's rows that are skipped for lack of a topic.
+        can_wait: the next read can wait for rows, so polls need no pauses.
     """
 
     rows: Sequence[Encoded[R]]
@@ -282,6 +285,7 @@ class PageRead(Generic[R]):
     missing: int = 0
     repeated: Sequence[RowKey] = ()
     without_topic: Sequence[RowKey] = ()
+    can_wait: bool = False
 
 
 @dataclass(frozen=True, slots=True)

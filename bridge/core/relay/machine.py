@@ -191,7 +191,7 @@ class RelayMachine(Generic[R]):
         self._performing: Effect[R] | None = None
         self._deferred_failure: Failed | None = None
         self._read_position: Position | None = None
-        self._drained = False
+        self._drained = self._can_wait = False
         self._opened_bytes = batch_bytes
         self._claimed = self._owned = False
         self._witness_uncommitted = self._published_since_renewal = False
@@ -262,6 +262,14 @@ class RelayMachine(Generic[R]):
             return None
         effect = self._reader_work(now_ms)
         return None if effect is None else self._begin(effect)
+
+    def log_wait_ms(self, now_ms: float) -> float:
+        """Return how long the reader may wait for a row; at 0, a wait in progress must end."""
+        is_running = self.phase is Phase.RUNNING and self._stop_by_ms is None
+        if not (is_running and self._can_wait) or self._must_end() or self._is_idle(now_ms):
+            return 0.0
+        releasing = self._releases.first(self.accumulator.parked) is not None
+        return 0.0 if releasing else self._timers.log_wait_ms(now_ms)
 
     def _choose(self, now_ms: float) -> Effect[R]:
         if self._stop_by_ms is not None:
@@ -348,8 +356,8 @@ class RelayMachine(Generic[R]):
         if not reads:
             return None
         position = self._read_position or cursor.position
-        parked = self.accumulator.parked_ids
-        return ReadPage(self._generation, position, self._is_idle(now_ms), parked)
+        parked, wait_ms = self.accumulator.parked_ids, self.log_wait_ms(now_ms)
+        return ReadPage(self._generation, position, self._is_idle(now_ms), parked, wait_ms)
 
     def _has_read_enough(self) -> bool:
         releasing = self._releases.first(self.accumulator.parked) is not None
@@ -473,7 +481,7 @@ class RelayMachine(Generic[R]):
         self._timers.attached(now_ms, resumed=self.cursor is not None and not is_current)
         self.cursor = _cursor_to_claim(self._settings, self.cursor, begun)
         self._read_position = begun.position
-        self._drained = False
+        self._drained = self._can_wait = False
         self.accumulator.reset(begun.position, begun.recent)
         self._move(PhaseEvent.REATTACHED if self._claimed else PhaseEvent.DONE)
 
@@ -496,13 +504,15 @@ class RelayMachine(Generic[R]):
         if self._needs_smaller_batches(page):
             return
         self._read_position, self._drained = page.end, page.drained and not page.pending
-        self._blocked = page.blocked
+        self._blocked, self._can_wait = page.blocked, page.can_wait
         self.stats.stalled = page.stalled
         if page.rows or page.passed:
             self._timers.rows_read()
             self._note_log(page)
             self.accumulator.accept(page)
             self._use_topics(page)
+        elif page.can_wait and effect.wait_ms:
+            self._timers.rows_read()
         elif page.drained or page.stalled or page.rests:
             self._timers.nothing_read(now_ms)
         overdue = now_ms - self._committed_at_ms >= self._settings.pass_commit_ms

@@ -1,5 +1,7 @@
 """When the state machine's reader polls, checks the topics and renews the witness."""
 
+import math
+
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.relay.effects import CheckTopics, RenewWitness
 from bridge.core.relay.settings import RelaySettings
@@ -8,6 +10,9 @@ from bridge.errors import OperatorError
 __all__ = ["Timers"]
 
 _FIRST_POLL_MS = 1.0
+_LOG_WAIT_MS = 500.0
+"""The longest wait for a log's next row. The read after it checks the preconditions."""
+
 _PENDING_CHECK_MS = 200.0
 """How long rows are read beside a topic check, before they wait for its outcome."""
 
@@ -32,6 +37,12 @@ class Timers:
     def wake_at_ms(self) -> float:
         """The time of the next work for an idle reader."""
         return min(self.poll_at_ms, self._topics_at_ms) if self._is_pending else self.poll_at_ms
+
+    def log_wait_ms(self, now_ms: float) -> float:
+        """Return how long the reader may wait for a row before other work is due."""
+        due_ms = min(self._topics_at_ms, self._witness_at_ms if self._witness_used else math.inf)
+        longest_ms = max(_LOG_WAIT_MS, self._settings.poll_interval_ms)
+        return max(0.0, min(longest_ms, due_ms - now_ms))
 
     def due(
         self, now_ms: float, generation: int, cursor: Cursor, topics: tuple[TopicIdentity, ...]
@@ -84,7 +95,7 @@ class Timers:
         self._witness_used = self._witness_used or (rows > 0 and named == current)
 
     def rows_read(self) -> None:
-        """Record a poll with rows; the next may follow at once."""
+        """Record a poll that has found rows or waited for them; the next may follow at once."""
         self._pause_ms = _FIRST_POLL_MS
 
     def nothing_read(self, now_ms: float) -> None:

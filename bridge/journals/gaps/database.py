@@ -1,7 +1,7 @@
 """The port that a database implements for the `gaps` ordering: queries only, no decisions."""
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
@@ -9,7 +9,7 @@ from bridge.core.model.rows import JournalRow, RowKey
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.id_reuse import SentinelStore
 
-__all__ = ["GapsDatabase", "TransactionHorizon"]
+__all__ = ["GapsDatabase", "ProbesRows", "TransactionHorizon"]
 
 
 class TransactionHorizon(Protocol):
@@ -17,6 +17,14 @@ class TransactionHorizon(Protocol):
 
     def has_passed(self) -> bool:
         """Query whether all of them have ended. A prepared (two-phase) transaction has not."""
+
+
+@runtime_checkable
+class ProbesRows(Protocol):
+    """A `GapsDatabase` with a statement that is cheaper than reading an empty page."""
+
+    def has_rows(self, above: int, missing: IdRanges) -> bool:
+        """Return whether `read` may find a row."""
 
 
 class GapsDatabase(SentinelStore, Protocol):

@@ -7,6 +7,7 @@ have appeared. So a row is published when it becomes visible, and no row waits f
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from bridge.core.gaps import (
     MANY_MISSING,
@@ -23,7 +24,7 @@ from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
-from bridge.journals.gaps.database import GapsDatabase, TransactionHorizon
+from bridge.journals.gaps.database import GapsDatabase, ProbesRows, TransactionHorizon
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.id_reuse import IdReuseDetector
 from bridge.journals.shared.messages import wrong_ordering
@@ -54,6 +55,7 @@ class GapsJournal:
         clock_ms: Callable[[], float] = lambda: time.monotonic() * 1_000,
     ) -> None:
         self._database = database
+        self._has_rows = database.has_rows if isinstance(database, ProbesRows) else None
         self._limits = limits
         self._start = start
         self._clock_ms = clock_ms
@@ -128,6 +130,7 @@ class GapsJournal:
             late=late_rows(position, rows[:count]),
             stalled=self._stalled(position) if ids and not count else None,
             log=self._log,
+            probe=self._has_rows and partial(self._has_rows, end.highest, end.missing),
         )
 
     def _stalled(self, position: GapsPosition) -> str:

@@ -89,7 +89,7 @@ class RelayDriver:
         self._observer = observer or ShardObserver()
         self._log = _log.bind(shard=shard)
         self.report = ShardReport()
-        self._read_rows = False
+        self._read_rows = self._reader_waits = False
         self._machine = machine
         self._reader = reader
         self._publisher = publisher
@@ -145,6 +145,7 @@ class RelayDriver:
         try:
             self._loop(thread)
         finally:
+            self._reader.wake()
             # Close the producer first: consumers may be waiting for its open transaction.
             self._publisher.publisher.close()
             self.released = True
@@ -157,6 +158,9 @@ class RelayDriver:
             self._turn_ms = self._clock_ms()
             if self._stopping:
                 self._machine.stop(self._turn_ms)
+            if self._reader_waits and not self._machine.log_wait_ms(self._turn_ms):
+                self._reader_waits = False
+                self._reader.wake()
             effect = self._machine.next_effect(self._turn_ms)
             match effect:
                 case Stop():
@@ -168,7 +172,7 @@ class RelayDriver:
                     self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is not a stall
                     self._take_outcomes(wait_ms=effect.at_ms - self._clock_ms())
                 case AttachJournal() | CheckTopics() | ReadPage() | ReadParked() | RenewWitness():
-                    thread.submit(effect)
+                    self._submit(thread, effect)
                 case _:
                     began_ms = self._clock_ms()
                     outcome = self._publisher.perform(effect, partial(self._prefetch, thread))
@@ -192,7 +196,11 @@ class RelayDriver:
         self._turn_ms = self._clock_ms()
         effect = self._machine.prefetch(self._turn_ms)
         if effect is not None:
-            thread.submit(effect)
+            self._submit(thread, effect)
+
+    def _submit(self, thread: _ReaderThread, effect: ReaderEffect) -> None:
+        self._reader_waits = isinstance(effect, ReadPage) and effect.wait_ms > 0
+        thread.submit(effect)
 
     def _deliver(
         self, effect: ReaderEffect, outcome: Outcome[OutboundRecord] | BaseException
@@ -205,6 +213,7 @@ class RelayDriver:
         while message is not None:
             if message:
                 effect, outcome = message
+                self._reader_waits = False
                 if isinstance(outcome, BaseException):
                     raise outcome
                 self._receive(effect, outcome)

@@ -34,6 +34,7 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restore_digests import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
+from bridge.relay.shard.idle_reads import IdleReads
 from bridge.relay.shard.parked_copies import copied_page, with_originals, within_shard
 from bridge.relay.shard.ports import RowFilter, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime
@@ -104,6 +105,7 @@ class ShardReader:
         row_filter: RowFilter | None = None,
     ) -> None:
         self._journal = journal
+        self._pages = IdleReads(journal, runtime.clock_ms)
         self._output = output
         self._schema_ids = output.schema_ids
         self._parked = state.parked
@@ -141,12 +143,17 @@ class ShardReader:
         except BridgeError as e:
             return failed(e)
 
+    def wake(self) -> None:
+        """End a read's wait for rows; any thread may call it."""
+        self._pages.wake()
+
     def interrupt(self) -> None:
         """Make the running effect fail soon."""
         self._journal.interrupt()
 
     def close(self) -> None:
         """Close the connections."""
+        self._pages.close()
         self._journal.close()
         if self._schema_ids:
             self._schema_ids.close()
@@ -154,6 +161,7 @@ class ShardReader:
     def _attach(self, effect: AttachJournal) -> Attached:
         self._watch.take()  # it may be reading the parked entities
         self._output.catalog.forget()
+        self._pages.forget()
         if (cursor := effect.cursor) is None:
             self._require_siblings_accept(effect.sibling)
             return self._journal.attach(None)
@@ -252,7 +260,7 @@ class ShardReader:
         return effect.fresh and self._siblings.any() is not None
 
     def _read(self, effect: ReadPage) -> PageRead[OutboundRecord]:
-        page = self._journal.read(effect.position, settle=effect.settle)
+        page = self._pages.read(effect)
         read_at_ms = self._wall_ms()
         found = page.rows
         if self._shard.count > 1:
@@ -272,6 +280,7 @@ class ShardReader:
             pending=page.pending, blocked=page.blocked, log=page.log, missing=page.missing,
             repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],
             without_topic=self._output.encoder.skipped_without_topic(found),
+            can_wait=self._pages.can_wait,
         )  # fmt: skip
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:

@@ -55,6 +55,30 @@ def _driver(first: ReaderEffect | WaitUntil) -> Iterator[RelayDriver]:
         thread.join()
 
 
+def test_a_stop_wakes_a_reader_that_waits_for_rows() -> None:
+    effects = [ReadPage(0, SequencePosition(0), settle=False, wait_ms=3_600_000)]
+    waiting, woken, stopping = threading.Event(), threading.Event(), threading.Event()
+
+    def perform(_: ReaderEffect) -> None:
+        waiting.set()
+        woken.wait()
+
+    machine = Mock(
+        next_effect=lambda now_ms: (
+            effects.pop() if effects else Stop(None) if woken.is_set() else WaitUntil(now_ms + 1)
+        ),
+        stop=lambda _: stopping.set(),
+        log_wait_ms=lambda _: 0 if stopping.is_set() else 500,
+    )
+    driver = RelayDriver(machine, Mock(perform=perform, wake=woken.set), Mock(), _Runtime())
+    thread = threading.Thread(target=driver.run, daemon=True)
+    thread.start()
+    assert (waiting.wait(60), woken.is_set()) == (True, False)
+    driver.stop()
+    thread.join(60)
+    assert not thread.is_alive()
+
+
 def test_a_page_that_does_not_come_is_no_progress() -> None:
     with _driver(ReadPage(0, SequencePosition(0), settle=False)) as driver:
         assert driver.progress_ms == 0

@@ -53,12 +53,16 @@ class _Siblings:
 
 
 def _reader(
-    broker: MemoryBroker, catalog: TopicCatalog, parked: ParkedStore, sibling: Cursor | None
+    broker: MemoryBroker,
+    catalog: TopicCatalog,
+    parked: ParkedStore,
+    sibling: Cursor | None,
+    journal: object = None,
 ) -> ShardReader:
     facts = MemoryTopics(broker, 2).ensure([_LETTERS, _PARKED])
     parking = ParkingRecords("/shop/orders", facts[_LETTERS], facts[_PARKED], 1)
     return ShardReader(
-        cast(JournalReader, None),
+        cast(JournalReader, journal),
         ShardOutput(RowEncoder(_NAMES, "/shop/orders", late=True), catalog, parking, 1_000_000),
         StateReaders(_Siblings(sibling), parked),
         Shard(1, 2),
@@ -153,8 +157,8 @@ def test_a_page_with_only_repeated_rows_has_passed_them() -> None:
     page = Page((), position, position, drained=True, repeated=[RowKey("a", 1)])
     broker = MemoryBroker()
     catalog = TopicCatalog(MemoryTopics(broker, 2), _NAMES, "shop--", 50, 2)
-    reader = _reader(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), None)
-    reader._journal = Mock(read=lambda *_, **__: page)
+    journal = Mock(read=lambda *_, **__: page)
+    reader = _reader(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), None, journal)
     read = reader.perform(ReadPage(0, position, settle=False))
     assert isinstance(read, PageRead)
     assert read.passed == 1

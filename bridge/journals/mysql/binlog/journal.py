@@ -281,7 +281,8 @@ class BinlogJournal:
             self._silence.caught_up()
             self._query_silence.caught_up()
         self._watch_settings(live.session)
-        page = Page(rows, position, end, drained=reached, log=str(until if end.rows else end.taken))
+        log, wait = str(until if end.rows else end.taken), live.log.await_row
+        page = Page(rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None)
         if self._table.numbers_events:
             logged = partial(logged_originals, live.log.last_rows)
             page = replace(numbered(page), originals=partial(self._withheld.originals, logged))

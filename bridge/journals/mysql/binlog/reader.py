@@ -76,6 +76,7 @@ class LogReader:
         self._limits = limits
         self._steps: Iterator[Step] = iter(())
         self._held: Step | None = None
+        self._passed: GtidState | None = None  # other tables' transactions, during a wait
         self._end: BinlogPosition | None = None
 
     def begin(self, position: BinlogPosition, began: GtidState) -> list[RowKey]:
@@ -110,7 +111,13 @@ class LogReader:
         rows: list[Any] = []
         self.last_rows = rows
         taken, number = position.taken, position.rows
-        covered = taken.covers(until)
+        if self._passed is not None:
+            if not until.covers(self._passed):  # logged, but still waiting for a replica
+                return LogPage([], position, reached=True)
+            taken, self._passed = self._passed, None
+        if covered := taken.covers(until):
+            self._end = BinlogPosition(taken, number)
+            return LogPage([], self._end, reached=True)
         room, deadline = self._limits.max_bytes, time.monotonic() + READ_S
         step, self._held = self._held, None
         try:
@@ -137,6 +144,25 @@ class LogReader:
         self._end = BinlogPosition(taken, number)
         return LogPage(events, self._end, reached=covered and self._held is None)
 
+    @property
+    def can_wait(self) -> bool:
+        """Whether the last page ended with a transaction, and nothing after it was read."""
+        is_ahead = self._held is not None or self._passed is not None
+        return self._end is not None and not self._end.rows and not is_ahead
+
+    def await_row(self, limit_s: float, wakeup: int) -> None:
+        """Read ahead until the table has a row; see `Page.wait`. Only `read` moves the position."""
+        deadline = time.monotonic() + limit_s
+        end, self._end = self._end, None  # after a failure, the next read seeks
+        with suppress(OperatorError):  # that read raises it, once the transaction is committed
+            while self._held is None and self._transactions.begins(deadline, wakeup):
+                row, _, after, _ = step = next(self._steps)
+                if row is None:
+                    self._passed = after
+                else:
+                    self._held = step
+            self._end = end
+
     def take_possible_miss(self) -> bool:
         """Return whether `events_possibly_missed` was logged since the last call."""
         found, self._transactions.may_have_missed = self._transactions.may_have_missed, False
@@ -148,10 +174,10 @@ class LogReader:
 
     def close(self) -> None:
         self._transactions.close()
-        self._held = self._end = None
+        self._held = self._end = self._passed = None
 
     def _seek(self, position: BinlogPosition) -> Iterator[Step]:
-        self._held = self._end = None
+        self._held = self._end = self._passed = None
         self._steps = self._transactions.steps(position)
         self._end = position
         return self._steps

@@ -5,7 +5,11 @@ holds each one in memory, fails on unknown column types, and reconnects from its
 """
 
 import secrets
+import ssl
+import time
+from collections import deque
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -18,11 +22,12 @@ from bridge.drivers import mysql
 from bridge.drivers.failures import outage, refused
 from bridge.drivers.renewable_url import current_login, current_url
 from bridge.errors import BridgeError, UnavailableError
-from bridge.journals.mysql.binlog.changes import Entry, Interpreter
+from bridge.journals.mysql.binlog.changes import BeginEntry, Entry, Interpreter
 from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.wire import BinlogEventReader
 from bridge.journals.mysql.db.session import MysqlSession, connect_options
 from bridge.journals.shared.log_silence import LogSilence
+from bridge.journals.shared.sockets import is_readable
 from bridge.redact import redact
 
 __all__ = ["BinlogStream"]
@@ -67,6 +72,7 @@ class BinlogStream:
         self._display_name = interpreter.display_name
         self._connections: list[Any] = []
         self._interpreter = interpreter
+        self._arrived = deque[Entry]()
         self._events = BinlogEventReader(partial(_receive, self._connections, silence))
         library = BinLogStreamReader(
             connection_settings=_settings(url, silence.limit_s),
@@ -90,13 +96,29 @@ class BinlogStream:
 
     def next(self, *, with_rows: bool = True) -> Entry:
         """Wait for the next change; see `Interpreter.entry`."""
-        entry = None
+        entry = self._arrived.popleft() if self._arrived else None
         try:
             while entry is None:
                 entry = self._interpreter.entry(self._events.next(), with_rows=with_rows)
         except pymysql.Error as e:
             raise self._error(e) from None
         return entry
+
+    def arrives(self, until_s: float, wakeup: int) -> bool:
+        """Between transactions, wait until the next one begins; `next` returns what was read.
+
+        Returns False at the monotonic time `until_s`, or once `wakeup` is readable.
+        """
+        try:
+            while not (self._arrived and isinstance(self._arrived[-1], BeginEntry)):
+                left_s = until_s - time.monotonic()
+                if left_s <= 0 or not _has_input(self._connections[0], left_s, wakeup):
+                    return False
+                if (entry := self._interpreter.entry(self._events.next())) is not None:
+                    self._arrived.append(entry)
+        except pymysql.Error as e:
+            raise self._error(e) from None
+        return True
 
     def interrupt(self) -> None:
         """Kill the session in which another thread waits for the log."""
@@ -161,6 +183,26 @@ def _receive(connections: list[Any], silence: LogSilence, size: int) -> bytes:
         raise
     silence.end()
     return received
+
+
+def _has_input(connection: Any, timeout_s: float, wakeup: int) -> bool:
+    """Wait until a read would return or fail. PyMySQL's buffer, or TLS's, may hold the input."""
+    sock = connection._sock
+    if sock is None:
+        return True
+    limit_s, was_readable = sock.gettimeout(), False
+    sock.setblocking(False)
+    try:
+        while True:
+            with suppress(ssl.SSLWantReadError):  # a record of the protocol, or a part of one
+                if connection._rfile.peek(1) or was_readable:  # the latter at the end of the file
+                    return True
+            if not (was_readable := is_readable(sock.fileno(), timeout_s, wakeup)):
+                return False
+    except OSError:
+        return True
+    finally:
+        sock.settimeout(limit_s)
 
 
 def _settings(url: str, timeout_s: float) -> Mapping[str, Any]:

@@ -138,6 +138,10 @@ class Transactions:
         self._searched = self._last_drop = GtidState()
         return self._steps(self._begin(position.taken), position)
 
+    def begins(self, until_s: float, wakeup: int) -> bool:
+        """After the end of a transaction, wait for the next; see `BinlogStream.arrives`."""
+        return self._stream is not None and self._stream.arrives(until_s, wakeup)
+
     def later_renames(self) -> Generator[Mapping[str, str], None, None]:
         """Yield the new column names of each ALTER TABLE after the rows that are being decoded."""
         for outcome in self._scan(self._decoding, self._log.end()):

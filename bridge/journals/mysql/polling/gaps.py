@@ -54,6 +54,11 @@ class _Open:
     watch: OutboxWatch | None
 
 
+def _wanted(above: int, missing: IdRanges) -> str:
+    ranges = [f"ordering BETWEEN {first} AND {last}" for first, last in missing.ranges]
+    return " OR ".join([f"ordering > {above}", *ranges])
+
+
 class MysqlDatabase:
     """A `GapsDatabase` on the primary."""
 
@@ -171,14 +176,21 @@ class MysqlDatabase:
             params = {"above": above, "ranges": json.dumps(missing.ranges)}
             statement = live.sql.get("read", "page_of_many")
         else:
-            ranges = [f"ordering BETWEEN {first} AND {last}" for first, last in missing.ranges]
-            wanted = " OR ".join([f"ordering > {above}", *ranges])
-            statement = live.sql.get("read", "page", wanted=wanted)
+            statement = live.sql.get("read", "page", wanted=_wanted(above, missing))
         rows, more = live.rows.page(statement, params, limits)
         self._watch(has_rows=bool(rows))
         if rows:
             self._require_same_ids(rows[-1])
         return rows, more
+
+    def has_rows(self, above: int, missing: IdRanges) -> bool:
+        """Implement `ProbesRows`."""
+        live = self._live()
+        if len(missing.ranges) > MAX_INLINE_GAPS:
+            return True
+        return bool(
+            live.session.rows(live.sql.get("read", "probe", wanted=_wanted(above, missing)))
+        )
 
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits

@@ -43,6 +43,9 @@ persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 SELECT {columns}, ordering FROM {read_table} FORCE INDEX (PRIMARY)
 WHERE {wanted} ORDER BY ordering LIMIT %(limit)s
 
+-- name: probe
+SELECT 1 FROM {read_table} FORCE INDEX (PRIMARY) WHERE {wanted} LIMIT 1
+
 -- name: page_of_many
 -- Thousands of ranges in a condition take minutes to plan, or become a scan of the table.
 SELECT {columns}, ordering

@@ -16,7 +16,14 @@ from bridge.journals.ports.findings import Finding
 from bridge.journals.postgres.db.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
 from bridge.redact import redact
 
-__all__ = ["check_primary", "connect", "database_errors", "interrupt", "is_pooled", "prepared"]
+__all__ = [
+    "check_primary",
+    "connect",
+    "database_errors",
+    "interrupt",
+    "is_pooled",
+    "own_session",
+]
 
 CANCEL_TIMEOUT_S = 2.0
 
@@ -55,8 +62,7 @@ def connect(
         conn = (postgres.Connection if replication else LocalConnection).connect(
             autocommit=True,
             cursor_factory=ClientCursor if replication else LocalCursor,
-            # A prepared statement fails permanently after a journal column changes its type.
-            prepare_threshold=None,
+            prepare_threshold=None,  # a pooler's sessions are shared
             **options,
         )
         mark_reached(url)
@@ -92,19 +98,10 @@ def is_pooled(conn: Connection[TupleRow]) -> bool:
     return conn.execute("SELECT pg_backend_pid()").fetchone() != (conn.info.backend_pid,)
 
 
-def prepared(conn: Connection[TupleRow], name: str, query: str) -> str:
-    """Plan a query without parameters once, and return the statement that runs it on `conn`.
-
-    Planning a check of the catalog takes longer than the rest of a short read. A pooler's sessions
-    are shared, so nothing is prepared in them.
-    """
-    if is_pooled(conn):
-        return query
-    name = f"bridge_{name}"
-    if conn.execute("SELECT 1 FROM pg_prepared_statements WHERE name = %s", [name]).fetchall():
-        conn.execute(f"DEALLOCATE {name}".encode())
-    conn.execute(f"PREPARE {name} AS\n{query}".encode())
-    return f"EXECUTE {name}"
+def own_session(conn: Connection[TupleRow]) -> None:
+    """Make a connection's statements cheaper, unless a pooler may share its session."""
+    if isinstance(conn, LocalConnection) and not is_pooled(conn):
+        conn.keep_settings()
 
 
 def check_primary(conn: Connection[TupleRow]) -> Iterator[Finding]:

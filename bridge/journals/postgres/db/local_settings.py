@@ -1,17 +1,20 @@
-"""Apply bridge's settings to each transaction, and never to a session.
+"""Apply bridge's settings to each transaction, and never to a session that may be shared.
 
 A pooler in transaction mode shares its sessions with the application. The settings are sent with
-the first statement of a transaction, so that they cost no round trip.
+the first statement of a transaction, so that they cost no round trip. They still cost the server
+more than a short query, so a reader's unshared session keeps them.
 """
 
 import re
+import sys
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
 from typing import Any, Final, NamedTuple, Self, cast
 
 import psycopg
-from psycopg import sql
+from psycopg import errors, sql
 from psycopg.abc import Params
 from psycopg.pq import Format, TransactionStatus
 
@@ -37,7 +40,14 @@ _SETTINGS: Final[Mapping[str, str]] = {
     # Sorting a backfill takes minutes. The driver limits the wait for a response.
     "statement_timeout": "0",
 }
+_OF_SESSION: Final[dict[str, str]] = {
+    "default_transaction_isolation": "read committed",
+    "plan_cache_mode": "force_generic_plan",
+}
 _HAS_TRANSACTION_TIMEOUT: Final = 170_000
+
+PLAN_S = 10.0
+"""Prepared statements are planned again after this time: a plan for a small table may scan it."""
 
 # Each statement has to see what was committed while the one before it waited for a lock. This
 # setting ends with the transaction even without LOCAL, which would log a warning in a pipeline.
@@ -49,15 +59,17 @@ _OUTSIDE_TRANSACTIONS: Final = re.compile(
 
 
 class _Prelude(NamedTuple):
-    """The settings in two forms.
+    """The settings in three forms.
 
     Attributes:
         statements: one for each setting. They take no snapshot, so that a BEGIN may follow.
         select: one statement for all but the isolation level.
+        session: sets them for a whole session, in which prepared statements keep their plans.
     """
 
     statements: tuple[bytes, ...]
     select: bytes
+    session: bytes
 
 
 @cache
@@ -69,11 +81,17 @@ def _prelude(server_version: int, *, unfiltered: bool) -> _Prelude:
         settings["transaction_timeout"] = "0"
     statements = (f"SET LOCAL {name} = '{value}'".encode() for name, value in settings.items())
     calls = (f"set_config('{name}', '{value}', true)" for name, value in settings.items())
-    return _Prelude((_ISOLATION, *statements), f"SELECT {', '.join(calls)}".encode())
+    kept = settings | _OF_SESSION
+    session = "; ".join(f"SET {name} = '{value}'" for name, value in kept.items())
+    select = f"SELECT {', '.join(calls)}"
+    return _Prelude((_ISOLATION, *statements), select.encode(), session.encode())
 
 
 class LocalCursor(psycopg.Cursor[Any]):
-    """Sends the settings ahead of a statement that starts a transaction, explicit or implicit."""
+    """Sends the settings ahead of a statement that starts a transaction, explicit or implicit.
+
+    `prepare` is for a frequent statement that one plan suits. It has no effect in a shared session.
+    """
 
     def execute(  # type: ignore[override]  # no template strings
         self,
@@ -89,16 +107,24 @@ class LocalCursor(psycopg.Cursor[Any]):
         text = query.encode() if isinstance(query, str) else query
         idle = conn.pgconn.transaction_status == TransactionStatus.IDLE
         if not idle or _OUTSIDE_TRANSACTIONS.match(text):
-            return super().execute(text, params, prepare=prepare, binary=binary)
+            return super().execute(text, params, prepare=False, binary=binary)
+        if conn.has_settings and prepare:
+            conn.drop_old_plans()
+            try:
+                return super().execute(text, params, prepare=True, binary=binary)
+            except errors.FeatureNotSupported:  # a column has changed its type
+                conn.prepare_threshold = None
+        elif conn.has_settings and not params:  # else it needs a plan for its values
+            return super().execute(text, params, prepare=False, binary=binary)
         prelude = conn.prelude
         if params or binary or self.format == Format.BINARY:
             # A statement with parameters cannot share a message. A pipeline is one transaction too.
             with conn.pipeline(), psycopg.Cursor(conn) as ahead:
                 ahead.execute(_ISOLATION)
                 ahead.execute(prelude.select)
-                super().execute(text, params, prepare=prepare, binary=binary)
+                super().execute(text, params, prepare=False, binary=binary)
             return self
-        super().execute(b"; ".join((*prelude.statements, text)), params, prepare=prepare)
+        super().execute(b"; ".join((*prelude.statements, text)), params, prepare=False)
         return self.set_result(len(prelude.statements))
 
 
@@ -110,6 +136,24 @@ class LocalConnection(postgres.Connection):
     """
 
     unfiltered = False
+    _planned_s = 0.0
+
+    @property
+    def has_settings(self) -> bool:
+        """Whether statements may rely on `keep_settings`."""
+        return self.prepare_threshold is not None
+
+    def keep_settings(self) -> None:
+        """Apply the settings to the session, which must be unshared, and allow `prepare`."""
+        psycopg.Cursor(self).execute(self.prelude.session)
+        self.prepare_threshold = sys.maxsize  # no statement is prepared unless it asks for that
+        self._planned_s = time.monotonic()
+
+    def drop_old_plans(self) -> None:
+        """Make the server plan the prepared statements again, if that is due."""
+        if time.monotonic() > self._planned_s + PLAN_S:
+            psycopg.Cursor(self).execute(b"DISCARD PLANS")
+            self._planned_s = time.monotonic()
 
     @property
     def prelude(self) -> _Prelude:

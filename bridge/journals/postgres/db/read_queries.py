@@ -28,13 +28,21 @@ _FILE = "read"
 INFINITE_BYTES = 2**31 - 1
 """An `inline_bytes` with which no payload is withheld."""
 
+_ROUTINE_TRANSACTIONS = 1_000
+"""A window of older transactions gets its own plan, which need not pass the rows between them."""
+
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """A statement without LIMIT and its parameters."""
+    """A statement without LIMIT and its parameters.
+
+    Attributes:
+        is_routine: it is frequent, and a plan that does not know the parameters suits it.
+    """
 
     text: str
     params: dict[str, Any]
+    is_routine: bool = False
 
 
 class ReadQueries:
@@ -204,7 +212,9 @@ class ReadQueries:
                 **self._names,
             )
         params = {**self._inline, **_snapshots(position), **_sort_key(position.after)}
-        return Query(self._window_texts[kind], params)
+        span = (position.new or position.old).xmax - _lowest(position)
+        is_routine = position.after is None and span <= _ROUTINE_TRANSACTIONS
+        return Query(self._window_texts[kind], params, is_routine)
 
     def _keyset(self, name: str, after: SortKey | None) -> sql.Composable:
         if after is None:
@@ -249,9 +259,16 @@ def _snapshots(position: WindowPosition) -> dict[str, Any]:
         "old": str(old),
         "old_xmax": str(old.xmax),
         "old_xip": _array(old),
+        "lowest": str(_lowest(position)),
         "new": str(new),
         "new_xmax": str(new.xmax),
     }
+
+
+def _lowest(position: WindowPosition) -> int:
+    """Return the lowest id of the transactions that have ended in the window."""
+    old, new = position.old, position.new or position.old
+    return min(old.xip - new.xip, default=old.xmax)
 
 
 def _array(snapshot: PgSnapshot) -> str:

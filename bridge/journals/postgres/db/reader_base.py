@@ -14,6 +14,7 @@ from bridge.journals.postgres.db.connection import (
     connect,
     database_errors,
     interrupt,
+    own_session,
 )
 from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.read_queries import ReadQueries
@@ -57,6 +58,7 @@ class PostgresReader:
         self._connections.append(conn)
         with self._errors("opening"):  # first: a standby would fail other checks with other codes
             refuse(check_primary(conn))
+            own_session(conn)
         return conn
 
     def _errors(self, doing: str = "reading") -> AbstractContextManager[None]:

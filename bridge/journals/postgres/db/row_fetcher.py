@@ -39,7 +39,8 @@ def read_rows(
 def fetch_all(conn: Connection[TupleRow], query: Query, limit: int) -> list[RawRow]:
     """Return the first rows of a query."""
     with conn.cursor(binary=True) as cursor:
-        return cursor.execute(f"{query.text}\nLIMIT {limit}", query.params).fetchall()
+        text = f"{query.text}\nLIMIT {limit}"
+        return cursor.execute(text, query.params, prepare=query.is_routine).fetchall()
 
 
 def take_rows(

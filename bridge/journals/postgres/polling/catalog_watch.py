@@ -8,7 +8,6 @@ from psycopg import sql
 from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
-from bridge.journals.postgres.db.connection import prepared
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.install_step import Names
@@ -62,8 +61,7 @@ class CatalogWatch:
         """Inspect until the catalog is stable, since a concurrent `init` can give false results."""
         for _ in range(_ATTEMPTS):
             oids = self._oids()
-            query = _version_query(self._table, oids)
-            self._statement = prepared(self._conn, "version", query).encode()
+            self._statement = _version_query(self._table, oids).encode()
             before = self._current()
             found = inspect(self._conn, self._table)
             if (self._current(), self._oids()) == (before, oids):
@@ -91,7 +89,7 @@ class CatalogWatch:
         )
 
     def _current(self) -> tuple[Any, ...]:
-        return tuple(self._conn.execute(self._statement).fetchall()[0])
+        return tuple(self._conn.execute(self._statement, prepare=True).fetchall()[0])
 
     def _unsettled(self) -> UnavailableError:
         return UnavailableError(

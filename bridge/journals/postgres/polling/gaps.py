@@ -20,6 +20,7 @@ from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import read_source, with_parameters
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
+from bridge.journals.postgres.polling.probe import RowProbe
 from bridge.journals.postgres.polling.reader_base import PollingReader
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
@@ -36,6 +37,7 @@ class PostgresGaps(PollingReader):
         super().__init__(target, options)
         self._conn: Connection[TupleRow] | None = None
         self._watch: CatalogWatch | None = None
+        self._probe: RowProbe | None = None
         self._sequence = 0
         self._full_page = 0
 
@@ -45,6 +47,7 @@ class PostgresGaps(PollingReader):
             self._table = self._state.locate(conn)
             self._queries = ReadQueries(self._table, self._limits).on(conn)
             self._watch = CatalogWatch(conn, self._table)
+            self._probe = RowProbe(conn, self._table)
             sequence = relation(conn, self._table.sequence_schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 
@@ -100,6 +103,10 @@ class PostgresGaps(PollingReader):
         rows, more = self._rows(query, limits)
         self._full_page = len(rows) if more else 0
         return rows, more
+
+    def has_rows(self, above: int, missing: IdRanges) -> bool:
+        """Implement `ProbesRows`."""
+        return self._probe is None or self._probe.finds(above + 1, missing.ranges)
 
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits

@@ -6,7 +6,8 @@ causality holds: a row written after A's commit was inserted later, or became vi
 """
 
 from dataclasses import replace
-from typing import NamedTuple
+from functools import partial
+from typing import NamedTuple, cast
 
 from psycopg import Connection
 from psycopg.rows import TupleRow
@@ -27,6 +28,7 @@ from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents
+from bridge.journals.postgres.polling.probe import RowProbe
 from bridge.journals.postgres.polling.reader_base import PollingReader
 from bridge.journals.postgres.polling.repeats import RepeatedRows
 from bridge.journals.postgres.polling.windows import WindowReader
@@ -46,6 +48,7 @@ _log = get_logger("bridge.journals")
 class _Readers(NamedTuple):
     backfill: PostgresPageReader
     windows: WindowReader
+    probe: RowProbe
 
 
 class PostgresJournal(PollingReader):
@@ -88,6 +91,7 @@ class PostgresJournal(PollingReader):
             self._readers = _Readers(
                 PostgresPageReader(conn, catch_up, self._queries, self._limits),
                 WindowReader(conn, catch_up, self._queries, self._limits, self._options.only),
+                RowProbe(conn, self._table),
             )
             position = self._first_position(conn) if cursor is None else cursor.position
             if cursor is None:
@@ -105,7 +109,9 @@ class PostgresJournal(PollingReader):
                         lambda: read_backfill(conn, readers.backfill, barrier, position, then)
                     )
                 case WindowPosition():
-                    return self._read_window(position, settle)
+                    page = self._read_window(position, settle)
+                    seen = cast("WindowPosition", page.end).old
+                    return replace(page, probe=partial(readers.probe.after_snapshot, seen))
                 case _:
                     raise wrong_ordering(self.display_name, position)
 
@@ -190,7 +196,7 @@ class PostgresJournal(PollingReader):
         """Return the repeated rows of the whole window with its first page."""
         if self._repeats is None or window.after is not None:
             return []
-        return self._repeats.in_window(self._queries.window_keys(window).params)
+        return self._repeats.in_window(self._queries.window_keys(window))
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition

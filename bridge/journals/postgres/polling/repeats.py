@@ -4,12 +4,11 @@ The reader's queries skip their copies. Each may be a new event whose id was use
 relay reports them.
 """
 
-from typing import Any
-
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.rows import RowKey
+from bridge.journals.postgres.db.read_queries import Query
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id, with_parameters
@@ -35,8 +34,10 @@ class RepeatedRows:
             limit=sql.Literal(NAMED_ROWS),
         )
 
-    def in_window(self, window: dict[str, Any]) -> list[RowKey]:
-        """Return the earlier event's key for each row; `window` has a window query's parameters."""
-        found = self._conn.execute(self._statement, window).fetchall()
+    def in_window(self, window: Query) -> list[RowKey]:
+        """Return the earlier event's key for each row; `window` is any query of that window."""
+        found = self._conn.execute(
+            self._statement, window.params, prepare=window.is_routine
+        ).fetchall()
         keys = [RowKey(pid, number) for pid, number, _ in found]
         return keys + keys[-1:] * (found[0][2] - len(keys)) if found else keys

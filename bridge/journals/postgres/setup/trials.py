@@ -23,7 +23,7 @@ _CONNECTIONS: Final = 10
 _ALWAYS: Final = (
     "pg_attrdef pg_attribute pg_backend_pid pg_class pg_collation pg_control_system "
     "pg_current_snapshot pg_get_expr pg_get_userbyid pg_has_role pg_index pg_inherits "
-    "pg_is_in_recovery pg_namespace pg_partition_tree pg_prepared_statements pg_proc pg_trigger "
+    "pg_is_in_recovery pg_namespace pg_partition_tree pg_proc pg_trigger "
     "pg_type pg_typeof"
 )
 _POLLING: Final = "pg_postmaster_start_time pg_sequence pg_subscription_rel"

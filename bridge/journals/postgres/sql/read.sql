@@ -66,9 +66,10 @@ WHERE {entity} AND {is_backfill}
 ORDER BY 2
 
 -- name: in_window
--- The row is visible in the new snapshot but not in the old one.
+-- The row is visible in the new snapshot but not in the old one. `lowest` only limits the range of
+-- the index for a plan that does not know the values.
 ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
-AND {txid} < %(new_xmax)s::xid8
+AND {txid} >= %(lowest)s::xid8 AND {txid} < %(new_xmax)s::xid8
 AND pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
 
 -- name: window
@@ -118,6 +119,18 @@ LATERAL (SELECT persistence_id AS own_id, sequence_nr AS own_nr, ordering AS own
          WHERE {in_window} AND EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
          ORDER BY ordering LIMIT {limit}) AS skipped
 ORDER BY own_ordering
+
+-- name: probe
+-- Without the order, the server would expect a scan of the table to find a row soon.
+SELECT true FROM {table} WHERE {column} >= %s::{type} ORDER BY {column} LIMIT 1
+
+-- name: probe_ranges
+(SELECT true FROM {table} WHERE {column} >= %s::{type} ORDER BY {column} LIMIT 1)
+UNION ALL
+SELECT true FROM unnest(%s::{type}[], %s::{type}[]) AS missing (first, last),
+LATERAL (SELECT FROM {table} AS source WHERE source.{column} BETWEEN missing.first AND missing.last
+         ORDER BY source.{column} LIMIT 1) AS found
+LIMIT 1
 
 -- name: above_id
 SELECT * FROM (

@@ -107,7 +107,6 @@ class WalJournal(PostgresReader):
             self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
             session.watch = watch
-            names.prepare_checks(conn)
             position = self._first_position(session) if cursor is None else cursor.position
             if cursor is None:  # the slot may be new
                 identity = replace(identity, log=self._state.log_position(conn))
@@ -236,7 +235,7 @@ class WalJournal(PostgresReader):
             return []
         if isinstance(conn := session.conn, postgres.Connection):  # no long query follows
             conn.timeout_s, conn.waiting = self._query_silence.limit_s, self._query_silence.waiting
-        session.at, session.copy = position, SlotCopy(now)
+        session.at, session.arrived, session.copy = position, None, SlotCopy(now)
         if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys
             session.reader.begin(position, position.lsn)
             return []
@@ -264,13 +263,15 @@ class WalJournal(PostgresReader):
     def _read_log(self, session: "_Session", position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:
             self._begin(session, position)
-        [(flushed,)] = session.conn.execute(session.names.statement("flushed").encode())
-        self._barrier.note_flushed(flushed)
+        flushed, session.arrived = session.arrived, None
+        if flushed is None:
+            [(flushed,)] = session.conn.execute(session.names.statement("flushed").encode())
         session.at = None
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
         repeated: list[RowKey] = []
         log = end.lsn + (end.rows > 0)  # inside a transaction, `lsn` is where its commit begins
+        self._barrier.note_flushed(max(flushed, log if found else 0))  # only that is decoded
         if found or settle:
             self._barrier.wait_for(session.conn, log)
         if found:
@@ -290,10 +291,18 @@ class WalJournal(PostgresReader):
         if reached:
             self._silence.caught_up()
             self._query_silence.caught_up()
-        page = Page(rows, position, end, drained=reached, log=str(log), repeated=repeated)
+        wait = partial(self._await_row, session)
+        page = Page(rows, position, end, reached, log=str(log), repeated=repeated, wait=wait)
         if not self._table.numbers_events:
             return page
         return replace(numbered(page), originals=partial(logged_originals, session.decoder, found))
+
+    def _await_row(self, session: "_Session", limit_s: float, wakeup: int) -> None:
+        if (at := session.at) is not None:
+            session.at = None  # after a failure, the next read seeks
+            with self._errors():
+                session.arrived = session.reader.await_row(limit_s, wakeup)
+            session.at = at
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
@@ -317,7 +326,12 @@ class WalJournal(PostgresReader):
 
 @dataclass(slots=True)
 class _Session:
-    """The resources that `attach` has opened; `at` is the WAL reader's position."""
+    """The resources that `attach` has opened.
+
+    Attributes:
+        at: the WAL reader's position.
+        arrived: the LSN that includes a row for which the reader has just waited.
+    """
 
     conn: Connection[TupleRow]
     names: WalNames
@@ -329,6 +343,7 @@ class _Session:
     originals: WalOriginals
     numbering: Numbering | None
     at: WalPosition | None = None
+    arrived: int | None = None
     copy: SlotCopy | None = None
     watch: _Watch | None = None
     kept_alive: float = float("-inf")

@@ -47,7 +47,7 @@ class Tables(NamedTuple):
 
 def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
     """Read the catalog; this takes no lock on the tables."""
-    return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
+    return Tables(*conn.execute(names.statement("tables").encode(), prepare=True).fetchall()[0])
 
 
 def write_state(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:

@@ -139,6 +139,19 @@ class WalReader:
         end = WalPosition(*self._end)
         return WalPage(found, end, reached=end.lsn >= until)
 
+    def await_row(self, limit_s: float, wakeup: int) -> int | None:
+        """Wait for a row as `Page.wait` does, and return the LSN for `read` that includes it."""
+        stream, deadline = self._stream, time.monotonic() + limit_s
+        while stream is not None and not self._buffer:
+            left_s = deadline - time.monotonic()
+            if left_s <= 0 or (message := stream.next(left_s, wakeup)) is None:
+                return None
+            if type(message) is Insert:
+                self._add(message)
+            else:
+                self._take(stream, message)
+        return self._commit + 1
+
     def confirm(self, lsn: int) -> None:
         """Advance the stream's copy of the slot; only to what `FlushLimit` has just allowed."""
         if self._stream is not None:

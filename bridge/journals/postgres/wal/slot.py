@@ -14,7 +14,6 @@ from psycopg.rows import class_row
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError, UnavailableError
-from bridge.journals.postgres.db.connection import prepared
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
@@ -159,11 +158,6 @@ class WalNames:
             self._composed[name] = compose(_FILE, name, **self._values)
         return self._composed[name]
 
-    def prepare_checks(self, conn: Connection[Any]) -> None:
-        """Plan the checks that follow each page once; from now on they run only on `conn`."""
-        for name in ("look", "tables"):
-            self._composed[name] = prepared(conn, name, self.statement(name))
-
 
 def read_columns(table: JournalTable) -> tuple[str, ...]:
     """Return the columns of the journal that are taken from the log."""
@@ -220,7 +214,7 @@ def numbering_of(conn: Connection[Any], names: WalNames) -> Numbering | None:
 def slot_status(conn: Connection[Any], names: WalNames) -> SlotStatus:
     """Query the current state of the slot and its publication."""
     with conn.cursor(row_factory=class_row(SlotStatus)) as cursor:
-        found = cursor.execute(names.statement("look").encode()).fetchone()
+        found = cursor.execute(names.statement("look").encode(), prepare=True).fetchone()
     if found is None:
         raise UnavailableError(
             "PostgreSQL returned no slot state", "try again", code="database-unavailable"

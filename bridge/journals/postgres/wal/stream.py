@@ -9,7 +9,6 @@ Replies carry no flush position, with which the client could count as a synchron
 
 import secrets
 import time
-from selectors import EVENT_READ, DefaultSelector
 
 import psycopg
 from psycopg import sql
@@ -20,6 +19,7 @@ from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.wal.pgoutput import Message, parse, status_update
 from bridge.journals.shared.log_silence import LogSilence
+from bridge.journals.shared.sockets import is_readable
 
 __all__ = ["WalStream"]
 
@@ -87,8 +87,8 @@ class WalStream:
             self.close()
             raise
 
-    def next(self, timeout_s: float) -> Message | None:
-        """Return the next message; None if none arrives in time."""
+    def next(self, timeout_s: float, wakeup: int | None = None) -> Message | None:
+        """Return the next message; None if none arrives in time, or `wakeup` is readable."""
         while True:
             try:
                 size, data = self._pg.get_copy_data(1)
@@ -97,7 +97,7 @@ class WalStream:
                     self._pg.consume_input()
                     size, data = self._pg.get_copy_data(1)
                     if size == 0:
-                        if not self._arrives(timeout_s):
+                        if not self._arrives(timeout_s, wakeup):
                             return None
                         continue
                     self._heard()
@@ -137,14 +137,11 @@ class WalStream:
                 self._pg.put_copy_data(message)
             self._pg.flush()
 
-    def _arrives(self, timeout_s: float) -> bool:
+    def _arrives(self, timeout_s: float, wakeup: int | None = None) -> bool:
         silence = self._silence
         if self._is_asked:
             silence.begin()
-        with DefaultSelector() as selector:  # `select` fails for descriptors above 1,023
-            selector.register(self._pg.socket, EVENT_READ)
-            is_readable = bool(selector.select(timeout_s))
-        if not is_readable:
+        if not is_readable(self._pg.socket, timeout_s, wakeup):
             silence.suspend()
             if silence.silent_s > (limit_s := silence.limit_s):
                 raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 
 from bridge.errors import SetupError
-from bridge.journals.postgres.db.connection import connect, is_pooled
+from bridge.journals.postgres.db.connection import connect, is_pooled, own_session
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
@@ -80,6 +80,34 @@ def test_settings_hold_in_every_kind_of_transaction_and_nowhere_else(
                 conn.execute(query, params)
             assert conn.execute(SETTINGS).fetchone() == OURS
         assert session_states(pooled_url) == before
+
+
+def test_only_an_unshared_session_keeps_the_settings(database_url: str, pooled_url: str) -> None:
+    with psycopg.connect(database_url, autocommit=True) as admin:
+        for setting in ("statement_timeout = '1h'", "default_transaction_isolation = serializable"):
+            admin.execute(f"ALTER DATABASE {admin.info.dbname} SET {setting}")
+    before = session_states(pooled_url)
+    for url, prepared in ((database_url, 1), (pooled_url, 0)):
+        with closing(connect(url, "test")) as conn:
+            own_session(conn)
+            assert conn.execute(SETTINGS, prepare=True).fetchone() == OURS
+            assert conn.execute("SELECT FROM pg_prepared_statements").rowcount == prepared
+            assert conn.execute(SETTINGS).fetchone() == OURS
+            mode = conn.execute("SELECT current_setting(%s)", ["plan_cache_mode"])
+            assert mode.fetchone() == ("force_custom_plan",)
+    assert session_states(pooled_url) == before
+
+
+def test_a_prepared_statement_outlives_a_change_of_its_type(database_url: str) -> None:
+    with (
+        closing(connect(database_url, "test")) as conn,
+        closing(connect(database_url, "")) as other,
+    ):
+        own_session(conn)
+        other.execute("CREATE TABLE numbers AS SELECT 1 AS n")
+        for _ in range(2):
+            assert conn.execute("SELECT n FROM numbers", prepare=True).fetchall() == [(1,)]
+            other.execute("ALTER TABLE numbers ALTER n TYPE bigint")
 
 
 def test_a_statement_outlasts_the_statement_timeout(database_url: str) -> None:
