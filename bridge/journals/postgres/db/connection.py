@@ -72,7 +72,7 @@ def connect(
             if isinstance(conn, LocalConnection):
                 conn.unfiltered = unfiltered
                 with conn.transaction():
-                    pass  # a pooler in statement mode refuses it
+                    _outlast_pauses(conn)  # a pooler in statement mode refuses the transaction
             else:
                 _set_up_walsender(conn)
         except BaseException:
@@ -80,6 +80,13 @@ def connect(
             raise
         conn.timeout_s = timeout_s
         return conn
+
+
+def _outlast_pauses(conn: Connection[TupleRow]) -> None:
+    """Keep the server from ending an idle session, unless that is a pooler's."""
+    [(limit,)] = conn.execute("SELECT current_setting('idle_session_timeout', true)")
+    if limit not in (None, "0") and not is_pooled(conn):  # PostgreSQL 13 lacks it
+        conn.execute("SET idle_session_timeout = 0")
 
 
 def _set_up_walsender(conn: Connection[TupleRow]) -> None:

@@ -110,6 +110,16 @@ def test_a_prepared_statement_outlives_a_change_of_its_type(database_url: str) -
             other.execute("ALTER TABLE numbers ALTER n TYPE bigint")
 
 
+def test_a_session_outlasts_the_idle_timeout_unless_it_is_a_poolers(
+    database_url: str, pooled_url: str
+) -> None:
+    with psycopg.connect(database_url, autocommit=True) as admin:
+        admin.execute(f"ALTER DATABASE {admin.info.dbname} SET idle_session_timeout = '1h'")
+    for url, limit in ((database_url, "0"), (pooled_url, "1h")):
+        with closing(connect(url, "test")) as conn:
+            assert conn.execute("SHOW idle_session_timeout").fetchone() == (limit,)
+
+
 def test_a_statement_outlasts_the_statement_timeout(database_url: str) -> None:
     with closing(connect(f"{database_url}?options=-cstatement_timeout%3D500", "test")) as conn:
         assert conn.execute("SELECT 1 FROM pg_sleep(0.6)").fetchone() == (1,)
