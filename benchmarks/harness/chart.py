@@ -9,6 +9,7 @@ __all__ = ["draw_chart"]
 
 _COLUMNS = {
     "rows_per_s": ("Drain, rows/s", "higher is better"),
+    "cpu_us": ("CPU per row", "lower is better"),
     "quiet_database": ("Database CPU", "of a core, at 20 events/s"),
     "peak_mb": ("Peak memory", "lower is better"),
     "p99_ms": ("Latency, p99", "at 1,000 rows/s"),
