@@ -47,7 +47,7 @@ _OF_SESSION: Final[dict[str, str]] = {
 _HAS_TRANSACTION_TIMEOUT: Final = 170_000
 
 PLAN_S = 10.0
-"""Prepared statements are planned again after this time: a plan for a small table may scan it."""
+"""The lifetime of a prepared statement's plan. A plan for a small table may scan it."""
 
 # Each statement has to see what was committed while the one before it waited for a lock. This
 # setting ends with the transaction even without LOCAL, which would log a warning in a pipeline.

@@ -29,7 +29,7 @@ INFINITE_BYTES = 2**31 - 1
 """An `inline_bytes` with which no payload is withheld."""
 
 _ROUTINE_TRANSACTIONS = 1_000
-"""A window of older transactions gets its own plan, which need not pass the rows between them."""
+"""A window that spans more transaction ids gets its own plan, which skips the older rows."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -58,7 +58,8 @@ class PostgresReader:
         self._connections.append(conn)
         with self._errors("opening"):  # first: a standby would fail other checks with other codes
             refuse(check_primary(conn))
-            own_session(conn)
+            if not purpose:  # the long queries of a catch-up need plans for their values
+                own_session(conn)
         return conn
 
     def _errors(self, doing: str = "reading") -> AbstractContextManager[None]:

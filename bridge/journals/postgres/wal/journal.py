@@ -271,7 +271,8 @@ class WalJournal(PostgresReader):
         rows: list[JournalRow] = []
         repeated: list[RowKey] = []
         log = end.lsn + (end.rows > 0)  # inside a transaction, `lsn` is where its commit begins
-        self._barrier.note_flushed(max(flushed, log if found else 0))  # only that is decoded
+        # The server decodes only transactions that it has flushed.
+        self._barrier.note_flushed(max(flushed, log if found else 0))
         if found or settle:
             self._barrier.wait_for(session.conn, log)
         if found:
