@@ -8,6 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from bridge.config import load_config
 from bridge.core.model.partitioners import KEY_HASHES
+from bridge.ops.audit import topics as audited_topics
 from bridge.projections import MemoryStore, Projection
 from tests.hostile.relays import Relay, draw_kill_point
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
@@ -22,10 +23,15 @@ _RUNNING = "poller_may_be_running"
 either_way = pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
 
 
+def _created(servers, topic):
+    admin = AdminClient({"bootstrap.servers": servers})
+    admin.create_topics([NewTopic(topic, 4)])[topic].result(30)
+    return topic
+
+
 def _outbox(tmp_path, url, kafka, app):
     stage = PolledOutbox(tmp_path, url, kafka.bootstrap_servers, app)
-    admin = AdminClient({"bootstrap.servers": kafka.bootstrap_servers})
-    admin.create_topics([NewTopic(stage.topic, 4)])[stage.topic].result(30)
+    _created(stage.servers, stage.topic)
     return stage
 
 
@@ -224,7 +230,14 @@ def test_keys_that_no_partitioner_explains_move_only_if_that_is_accepted(on_post
     assert b"new" in [record.key for record in outbox.records()]
 
 
-def test_lost_cursors_are_no_first_start(on_postgres, app):
+def _delete_cursors(outbox):
+    admin = AdminClient({"bootstrap.servers": outbox.servers})
+    cursors = f"{outbox.app}--orders--cursors"
+    admin.delete_topics([cursors])[cursors].result(30)
+    wait_until(lambda: cursors not in admin.list_topics(timeout=10).topics, 30, "it is gone")
+
+
+def test_lost_cursors_are_no_first_start(on_postgres):
     outbox = on_postgres
     outbox.add(*_KEYS)
     outbox.poll(outbox.producer())
@@ -232,14 +245,38 @@ def test_lost_cursors_are_no_first_start(on_postgres, app):
     outbox.bridge.call("init")
     outbox.add(*_KEYS)
     outbox.drain()
-    admin, cursors = AdminClient({"bootstrap.servers": outbox.servers}), f"{app}--orders--cursors"
-    admin.delete_topics([cursors])[cursors].result(30)
-    wait_until(lambda: cursors not in admin.list_topics(timeout=10).topics, 30, "it is gone")
+    _delete_cursors(outbox)
     assert "the cursor is lost" in outbox.bridge.end_of_call("check", "--connect").out
     outbox.add(*_KEYS)
     outbox.bridge.run("cursors", "reanchor", "--yes")
     assert outbox.consumed() == outbox.written
     assert outbox.verified() == {"foreign": 8, "compared": 16}
+
+
+@pytest.mark.parametrize("has_cursors", [True, False])
+def test_re_anchoring_reads_no_topic_of_another_application(
+    on_postgres, app, monkeypatch, has_cursors
+):
+    outbox, read = on_postgres, set()
+
+    def read_messages(settings, spans, progress, real=audited_topics.read_messages):
+        read.update(topic for topic, _ in spans)
+        return real(settings, spans, progress)
+
+    producer = outbox.producer()
+    producer.produce(_created(outbox.servers, f"{app}.another"), "{}")
+    assert producer.flush(30) == 0
+    outbox.configure_for(log=False)
+    outbox.bridge.call("init")
+    outbox.add(*_KEYS)
+    outbox.drain()
+    if not has_cursors:
+        _delete_cursors(outbox)
+    outbox.add(*_KEYS)
+    monkeypatch.setattr(audited_topics, "read_messages", read_messages)
+    outbox.bridge.call("cursors", "reanchor", "--yes")
+    assert read - {f"{app}--orders--dlq"} == {outbox.topic}
+    assert outbox.consumed() == outbox.written
 
 
 def test_a_projection_skips_the_pollers_records(on_postgres):

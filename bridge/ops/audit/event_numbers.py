@@ -16,7 +16,6 @@ from bridge.layouts import reference
 from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import read_offset_ranges, read_records
-from bridge.ops.cursors.show import journal_topics
 
 __all__ = ["EventIdentity", "EventNumbers"]
 
@@ -81,14 +80,13 @@ class EventNumbers(TempDatabase):
             ),
         )
 
-    def add_published(self, brokers: Brokers) -> None:
+    def add_published(self, brokers: Brokers, topics: Iterable[str]) -> None:
         """Add the records and dead letters, and the events that a cut-over has left to Debezium.
 
         Raises:
             BridgeError: the brokers cannot be read.
         """
         config, journal = self._config, self._journal
-        topics = journal_topics(config, journal, brokers.topics)
         is_debezium = config.records_of(journal).format == "debezium"
         notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
         cut_over = cut_over_of(config, journal, notes)

@@ -21,7 +21,7 @@ from bridge.kafka.client.brokers import brokers_of
 from bridge.ops.audit.event_numbers import EventIdentity, EventNumbers
 from bridge.ops.audit.journal_rows import rows_from
 from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.cursors.show import journal_topics, read_cursors
 from bridge.ops.verify.report import Example
 
 __all__ = ["NumberedSource"]
@@ -105,7 +105,7 @@ class NumberedSource(TempDatabase):
         if cursors:
             slowest = min(cursors, key=lambda cursor: last_number(cursor.position))
             self._numbers.add_rows(row for row, _ in rows_from(config, journal, slowest))
-            self._numbers.add_published(brokers)
+            self._numbers.add_published(brokers, journal_topics(config, journal, brokers.topics))
         return bool(cursors)
 
     def _numbered(self, rowid: int, pid: bytes, event_id: str, packed: str) -> SourceEvent:

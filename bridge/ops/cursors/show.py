@@ -1,6 +1,6 @@
 """Read, validate and format the last committed cursors of a journal."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import Any
@@ -24,6 +24,7 @@ __all__ = [
     "cursor_lines",
     "identity_mismatch",
     "journal_topics",
+    "list_all_topics",
     "position_text",
     "read_cursors",
     "read_cursors_or_fail",
@@ -45,20 +46,30 @@ def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[Comm
     return [one for one in found if one is not None and one.cursor.in_use]
 
 
-def journal_topics(config: Config, journal: str, topics: KafkaTopics) -> list[str]:
+def journal_topics(
+    config: Config, journal: str, topics: KafkaTopics, named: Collection[str] | None = None
+) -> list[str]:
     """Return the existing topics that may hold a journal's events.
 
     Where a poller's topic names match the whole cluster, these are the ones that its cursors list.
+
+    Args:
+        named: the topics that its cursors may lack; None if they are unknown.
     """
     names = topic_names(config, journal)
     found = possible_tag_topics(topics, names, f"{config.app}--")
     if not names.is_known_by_use_alone:
         return found
     cursors = [one.cursor for one in read_cursors(config, journal, topics)]
-    if len(cursors) != config.relay.shards or any(one.resharding for one in cursors):
+    if named is None and not list_all_topics(config, cursors):
         return found
-    used = {topic.name for cursor in cursors for topic in cursor.topics}
+    used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
     return [name for name in found if name in used]
+
+
+def list_all_topics(config: Config, cursors: Sequence[Cursor]) -> bool:
+    """Return whether the cursors list every topic in use. Those that replace lost ones do not."""
+    return len(cursors) == config.relay.shards and not any(one.resharding for one in cursors)
 
 
 def read_cursors_or_fail(

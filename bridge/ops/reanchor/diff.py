@@ -1,6 +1,6 @@
 """Compare a restored journal with its topics."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import TextIO
@@ -39,7 +39,7 @@ from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
-from bridge.ops.cursors.show import journal_topics
+from bridge.ops.cursors.show import journal_topics, list_all_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.reinstallation import EarlierEvents
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -56,10 +56,10 @@ _PUBLISHED_UNTIL = "published-until"
 
 
 def tag_topics(
-    config: Config, journal: str, brokers: Brokers
+    config: Config, journal: str, brokers: Brokers, named: Collection[str] | None = None
 ) -> tuple[Mapping[str, TopicFacts], OffsetRanges]:
     """Return the topics that may hold a journal's events, and their partitions' offset ranges."""
-    found = brokers.topics.facts(journal_topics(config, journal, brokers.topics))
+    found = brokers.topics.facts(journal_topics(config, journal, brokers.topics, named))
     partitions = {name: facts.partitions for name, facts in found.items()}
     return found, read_offset_ranges(brokers.settings, partitions)
 
@@ -106,7 +106,8 @@ class TopicDiff:
         self._journal = journal
         self._brokers = brokers
         self._skips_unknown = if_unknown != "publish"
-        topics, self._spans = tag_topics(config, journal, brokers)
+        self._named = _unlisted_topics(config, journal, start, cursors)
+        topics, self._spans = tag_topics(config, journal, brokers, self._named)
         ledger = read_parked(config, journal, brokers.topics, brokers.settings)
         cut_over = cut_over_of(config, journal, ledger.notes)
         if cut_over is not None and not cut_over.finished:
@@ -136,12 +137,13 @@ class TopicDiff:
             self._is_renumbered = renumbering_of(config, journal) is not None
             if _is_unread(config, journal):
                 if trigger_numbers_events(config, journal) and not self._is_renumbered:
-                    self._renumber(start, cut_over, has_cursors=bool(cursors), by_payload=by_number)
+                    has_run = bool(cursors or self._named is not None)  # or its topics are unknown
+                    self._renumber(start, cut_over, topics, has_run=has_run, by_payload=by_number)
                 self.is_reinstalled = self._is_renumbered or self._has_other_identity(cursors)
             if renumbers and config.journals[journal].start == "now":
                 self._unknown_age = RowsOfUnknownAge(config, journal)
             if self._numbers is not None:
-                self._numbers.add_published(brokers)
+                self._numbers.add_published(brokers, topics)
             if cut_over is not None:
                 self._add_connector_events(cut_over, topics)
             elif not cursors and (topic := self._index.connector_topic()):
@@ -166,7 +168,7 @@ class TopicDiff:
 
     def is_current(self) -> bool:
         """Return whether nothing was written to the topics since the comparison."""
-        _, spans = tag_topics(self._config, self._journal, self._brokers)
+        _, spans = tag_topics(self._config, self._journal, self._brokers, self._named)
         return _ends(spans) == _ends(self._spans)
 
     def deletes_rows(self) -> bool:
@@ -202,11 +204,17 @@ class TopicDiff:
             return any(health.identity_problem(cursor.identity) for cursor in cursors)
 
     def _renumber(
-        self, start: StartPoint, cut_over: CutOver | None, *, has_cursors: bool, by_payload: bool
+        self,
+        start: StartPoint,
+        cut_over: CutOver | None,
+        topics: Collection[str],
+        *,
+        has_run: bool,
+        by_payload: bool,
     ) -> None:
         """Give the rows the numbers that an earlier installation has published, if there is one."""
         with EarlierEvents(self._config, self._journal, by_payload=by_payload) as earlier:
-            if not earlier.add_published(self._brokers, cut_over) and not has_cursors:
+            if not earlier.add_published(self._brokers, topics, cut_over) and not has_run:
                 return
             rows = (row for row, _ in rows_from(self._config, self._journal, start.cursor))
             with _refusing_unproven(start):
@@ -319,6 +327,20 @@ class TopicDiff:
                 AFTER_FLUSH,
                 code="reanchor-refused",
             )
+
+
+def _unlisted_topics(
+    config: Config, journal: str, start: StartPoint, cursors: Sequence[Cursor]
+) -> set[str] | None:
+    """Return the topics to read besides those of the cursors; None if the names tell them all."""
+    names = topic_names(config, journal)
+    if not names.is_known_by_use_alone:
+        return None
+    if list_all_topics(config, cursors):
+        return set()
+    with _refusing_unproven(start):
+        rows = rows_from(config, journal, start.cursor)
+        return {topic for row, _ in rows for topic in names.of_tags(row.tags)}
 
 
 def _is_unread(config: Config, journal: str) -> bool:

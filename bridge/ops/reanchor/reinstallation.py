@@ -18,7 +18,6 @@ from bridge.kafka.client.brokers import Brokers
 from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, own_source
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import read_offset_ranges, read_records
-from bridge.ops.cursors.show import journal_topics
 
 __all__ = ["EarlierEvents"]
 
@@ -54,7 +53,9 @@ class EarlierEvents(TempDatabase):
         self._id_column = id_column(config, journal)
         self.uncertain = 0
 
-    def add_published(self, brokers: Brokers, cut_over: CutOver | None) -> int:
+    def add_published(
+        self, brokers: Brokers, topics: Iterable[str], cut_over: CutOver | None
+    ) -> int:
         """Add the records and dead letters; return the highest sequence number, or 0.
 
         Raises:
@@ -62,7 +63,6 @@ class EarlierEvents(TempDatabase):
         """
         config, journal = self._config, self._journal
         own = own_source(config, journal) if cut_over else None
-        topics = journal_topics(config, journal, brokers.topics)
         self._add_topics(brokers, topics, id_header(config, journal), own, is_letter=False)
         letters = [dead_letter_topic_name(config.app, journal)]
         self._add_topics(brokers, letters, self._id_column, None, is_letter=True)
