@@ -126,6 +126,20 @@ def pytest_runtest_protocol(item: pytest.Function) -> Generator[None, object, ob
     return result
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Generator[None, object, object]:
+    """Remove the signal handlers of in-process commands, while the test's servers still run.
+
+    A handler keeps its relay's clients alive, and a later test would have to wait for their end.
+    """
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+    try:
+        return (yield)
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+
+
 def _or_fail(resolve: Callable[[], T]) -> T:
     try:
         return resolve()
