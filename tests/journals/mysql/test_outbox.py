@@ -97,6 +97,23 @@ def test_a_purge_blocks_no_writer_and_skips_uncommitted_rows(
     assert subject.copies() == []
 
 
+def test_the_purge_goes_on_under_a_short_wait_timeout(subject: OutboxDatabase) -> None:
+    reading, outbox = Reading(subject), subject.outbox()
+    [(before,)] = subject.run("SELECT @@GLOBAL.wait_timeout")
+    subject.run("SET GLOBAL wait_timeout = 1")
+    try:
+        for number in (1, 2):
+            subject.commit(("a", number))
+            reading.poll()
+            purge(outbox, reading.cursor)
+            assert subject.copies() == []
+            with closing(Client(subject.url)) as idle:
+                listed = f"SELECT 1 FROM information_schema.processlist WHERE id = {idle.id}"
+                wait_until(lambda it=listed: not subject.run(it), what="an idle session is ended")
+    finally:
+        subject.run(f"SET GLOBAL wait_timeout = {before}")
+
+
 @ON_MYSQL
 @pytest.mark.slow
 @pytest.mark.parametrize(("level", "waits"), [("REPEATABLE READ", True), ("READ COMMITTED", False)])

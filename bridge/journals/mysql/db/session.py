@@ -21,6 +21,7 @@ from bridge.redact import redact
 
 __all__ = [
     "LENIENT_MODE",
+    "STAY_OPEN",
     "LockWaitError",
     "MysqlSession",
     "TooDeepError",
@@ -34,6 +35,9 @@ LENIENT_MODE = "SET SESSION sql_mode = 'NO_ENGINE_SUBSTITUTION'"
 """A strict mode makes an odd value, such as a zero date, fail a statement that copies it. A trigger
 keeps the mode that it was created in."""
 
+STAY_OPEN = "SET SESSION wait_timeout = 28800"
+"""The servers' own default. A short limit would end a session that rests between its rounds."""
+
 _SETTINGS = (
     # The only level that allows writes on a server with statement-based binary logging.
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
@@ -42,6 +46,7 @@ _SETTINGS = (
     "SET SESSION innodb_lock_wait_timeout = 5, sql_big_selects = 1, sql_safe_updates = 0,"
     " sql_select_limit = 18446744073709551615, group_concat_max_len = 16777216,"
     " max_sort_length = 8192",
+    STAY_OPEN,
 )
 
 _UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger

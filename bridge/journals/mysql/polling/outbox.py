@@ -12,7 +12,7 @@ from typing import Any
 from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import RowKey
 from bridge.journals.mysql.db.server import exact_collation
-from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.session import STAY_OPEN, MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, parse_released
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
@@ -42,7 +42,7 @@ class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
         session = self._connected()
         session.rows(f"SET SESSION wait_timeout = {_FROZEN_S}")
         more = self._purge_page(session)
-        session.rows("SET SESSION wait_timeout = DEFAULT")
+        session.rows(STAY_OPEN)
         return more
 
     def _purge_page(self, session: MysqlSession) -> bool:
