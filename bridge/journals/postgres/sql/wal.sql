@@ -23,10 +23,10 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
          WHERE p.pubname = {slot} AND r.prrelid = to_regclass({table_text})) AS replaced,
        (SELECT value FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'lost') AS lost,
        -- Neither exists before version 18.
-       coalesce(to_jsonb(slot) ->> 'invalidation_reason' = 'idle_timeout', false) AS idled_out,
+       coalesce(newer ->> 'invalidation_reason' = 'idle_timeout', false) AS idled_out,
        coalesce(extract(epoch FROM current_setting('idle_replication_slot_timeout', true)::interval),
                 0)::float8 AS idle_limit_s,
-       (to_jsonb(slot) ->> 'failover')::boolean AS failover,
+       (newer ->> 'failover')::boolean AS failover,
        slot.active,
        CASE WHEN slot.slot_name IS NULL
             THEN EXISTS (SELECT FROM {state}
@@ -35,6 +35,7 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
 FROM (SELECT) AS always
 LEFT JOIN pg_catalog.pg_replication_slots AS slot
   ON slot.slot_name = {slot} AND slot.database = pg_catalog.current_database()
+CROSS JOIN LATERAL (SELECT to_jsonb(slot) OFFSET 0) AS columns (newer)
 
 -- name: flushed
 SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint
@@ -61,6 +62,10 @@ SELECT count(*) > 0,
           AND attname = ANY ({read_columns}::name[])),
        coalesce(count(*) || ':' || sum(hashtextextended(c.oid || ':' || attached::text, 0)), '')
 FROM tree, LATERAL (SELECT * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
+
+-- name: tables_and_slot
+-- Runs after each page. A second round trip would cost the server more than either part.
+SELECT * FROM ({tables}) AS tables, ({look}) AS slot
 
 -- name: partitions
 -- Lists the leaf partitions. An entry identifies every ATTACH on the path to one. No partition

@@ -307,9 +307,8 @@ class WalJournal(PostgresReader):
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
-        if session.watch is not None and moves:
-            session.watch.check()
-        now = slot_status(session.conn, session.names)
+        seen = session.watch.check() if session.watch is not None and moves else None
+        now = seen or slot_status(session.conn, session.names)
         if self._renews or isinstance(position, WalPosition):
             require_retained(self.display_name, session.slot, now, position)
         if session.copy is not None and not session.copy.follow(now, session.conn, session.reader):

@@ -7,7 +7,7 @@ from psycopg import Connection, sql
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.slot import WalNames
+from bridge.journals.postgres.wal.slot import SlotStatus, WalNames
 
 __all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of", "write_state"]
 
@@ -47,7 +47,7 @@ class Tables(NamedTuple):
 
 def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
     """Read the catalog; this takes no lock on the tables."""
-    return Tables(*conn.execute(names.statement("tables").encode(), prepare=True).fetchall()[0])
+    return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
 
 
 def write_state(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
@@ -79,14 +79,17 @@ class TableWatch:
         self._display_name = table.display_name
         self._names = names
         self._checked: str | None = None
+        parts = {name: sql.SQL(names.statement(name)) for name in ("tables", "look")}
+        self._statement = names.statement("tables_and_slot", **parts).encode()
 
-    def check(self) -> None:
-        """Check the tables' current state.
+    def check(self) -> SlotStatus | None:
+        """Check the tables' current state; return the slot's too, unless this has changed it.
 
         Raises:
             SetupError: the table is gone, or a column that is read is generated.
         """
-        tables = tables_of(self._conn, self._names)
+        [row] = self._conn.execute(self._statement, prepare=True)
+        tables = Tables(*row[: len(Tables._fields)])
         if not tables.exists:
             what = f"table {self._display_name} does not exist"
             raise SetupError(what, "rename it back", code="journal-unfit")
@@ -101,6 +104,9 @@ class TableWatch:
         elif tables.version != self._checked:
             self._check_partitions()
             self._checked = tables.version
+        else:
+            return SlotStatus(*row[len(tables) :])
+        return None
 
     def _check_partitions(self) -> None:
         """Rows that a table held when it was attached were never inserted into the journal."""
