@@ -168,6 +168,29 @@ def test_a_probe_finds_the_journals_rows_and_no_others(reader):
         assert reader.values() == [n]
 
 
+@_on(_SNAPSHOT, ("pooled_url", "snapshot"))
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ALTER TABLE outbox RENAME TO swapped; CREATE TABLE outbox (LIKE swapped)",
+        "ALTER TABLE outbox DISABLE TRIGGER USER",
+        "CREATE OR REPLACE FUNCTION {function} RETURNS trigger LANGUAGE plpgsql"
+        " AS 'BEGIN RETURN NEW; END'",
+    ],
+    ids=["swap", "trigger", "function"],
+)
+def test_a_probe_notices_a_change_by_which_rows_are_missed(reader, change):
+    [(function,)] = reader.stage.sql(
+        "SELECT identity FROM pg_trigger, pg_identify_object('pg_proc'::regclass, tgfoid, 0)"
+        " WHERE tgname = 'bridge_outbox_copy'"
+    )
+    assert not reader.page.probe()
+    reader.stage.sql(change.format(function=function))
+    assert (reader.page.probe(), reader.page.probe()) == (True, True)
+    with pytest.raises(BridgeError, match=r"trigger|function"):
+        reader.values()
+
+
 @_TABLES
 def test_a_probe_finds_the_row_of_a_slow_committer(reader):
     with closing(reader.stage.engine.connect()) as slow:

@@ -156,8 +156,8 @@ class Page:
             known. Any thread may call it; it raises as a read does.
         wait: blocks until a log has rows after `end`, for at most some seconds, and only until a
             file descriptor is readable. It may return sooner.
-        probe: asks cheaply whether a table may have rows after `end`. Like `wait`, it checks no
-            precondition, raises as a read does, and is valid until the next `read` or `attach`.
+        probe: asks cheaply whether a table may have rows after `end`. Like `wait`, it moves no
+            position, raises as a read does, and is valid until the next `read` or `attach`.
     """
 
     rows: Sequence[JournalRow]

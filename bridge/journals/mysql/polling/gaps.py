@@ -188,6 +188,7 @@ class MysqlDatabase:
         live = self._live()
         if len(missing.ranges) > MAX_INLINE_GAPS:
             return True
+        self._watch(has_rows=False)
         return bool(
             live.session.rows(live.sql.get("read", "probe", wanted=_wanted(above, missing)))
         )

@@ -1,7 +1,7 @@
 """Detect catalog changes that could hide rows, before a page moves the cursor past them."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from psycopg import sql
 
@@ -12,7 +12,7 @@ from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, Journal
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.install_step import Names
 
-__all__ = ["CatalogWatch"]
+__all__ = ["Capture", "CatalogWatch"]
 
 T = TypeVar("T")
 
@@ -20,8 +20,18 @@ _ATTEMPTS = 10
 """Attempts while the catalog keeps changing; after that the relay backs off and reconnects."""
 
 
+class Capture(NamedTuple):
+    """A cheap SQL expression, whose value changes when the table or a trigger is replaced."""
+
+    expression: str
+    value: str
+
+
 class CatalogWatch:
     """Inspects a journal at the start, and again whenever its catalog entries have changed.
+
+    Attributes:
+        capture: as of the last inspection.
 
     Raises:
         SetupError: the journal cannot be read safely.
@@ -32,6 +42,7 @@ class CatalogWatch:
         self._table = table
         self._statement = b""
         self._version: tuple[Any, ...] = ()
+        self.capture = Capture("", "")
         self._require_fit()
         self._inspect()
         self._origin = self._read_origin()
@@ -61,12 +72,13 @@ class CatalogWatch:
         """Inspect until the catalog is stable, since a concurrent `init` can give false results."""
         for _ in range(_ATTEMPTS):
             oids = self._oids()
-            self._statement = _version_query(self._table, oids).encode()
+            capture = Names(self._table).fill("record", "capture", oids=sql.Literal(oids))
+            self._statement = _version_query(self._table, oids, capture).encode()
             before = self._current()
             found = inspect(self._conn, self._table)
             if (self._current(), self._oids()) == (before, oids):
                 found.require_fit()
-                self._version = before
+                self._version, self.capture = before, Capture(capture, before[1])
                 return
         raise self._unsettled()
 
@@ -79,7 +91,7 @@ class CatalogWatch:
             inspect(self._conn, self._table).require_fit()
 
     def _read_origin(self) -> tuple[object, ...]:
-        _, oid, reanchor = self._version
+        *_, oid, reanchor = self._version
         return (reanchor,) if self._table.install else (reanchor, oid)
 
     def _oids(self) -> list[int]:
@@ -99,7 +111,7 @@ class CatalogWatch:
         )
 
 
-def _version_query(table: JournalTable, oids: list[int]) -> str:
+def _version_query(table: JournalTable, oids: list[int], capture: str) -> str:
     names = Names(table)
     ours = [table.read_table, PURGED_TABLE] if table.install == "outbox" else []
     others = [names.own(name) for name in ours]
@@ -111,4 +123,4 @@ def _version_query(table: JournalTable, oids: list[int]) -> str:
     values = {"oid": sql.Literal(oids[0] if oids else 0), "oids": sql.Literal(oids)}
     if table.by_id:  # ordering gaps adapts to a changed sequence by itself
         values["sequence_name"] = sql.Literal(None)
-    return names.fill("record", "version", relations=relations, **values)
+    return names.fill("record", "version", relations=relations, capture=sql.SQL(capture), **values)

@@ -47,7 +47,7 @@ class PostgresGaps(PollingReader):
             self._table = self._state.locate(conn)
             self._queries = ReadQueries(self._table, self._limits).on(conn)
             self._watch = CatalogWatch(conn, self._table)
-            self._probe = RowProbe(conn, self._table)
+            self._probe = RowProbe(conn, self._table, self._watch)
             sequence = relation(conn, self._table.sequence_schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 

@@ -91,7 +91,7 @@ class PostgresJournal(PollingReader):
             self._readers = _Readers(
                 PostgresPageReader(conn, catch_up, self._queries, self._limits),
                 WindowReader(conn, catch_up, self._queries, self._limits, self._options.only),
-                RowProbe(conn, self._table),
+                RowProbe(conn, self._table, self._watch),
             )
             position = self._first_position(conn) if cursor is None else cursor.position
             if cursor is None:

@@ -121,10 +121,15 @@ LATERAL (SELECT persistence_id AS own_id, sequence_nr AS own_nr, ordering AS own
 ORDER BY own_ordering
 
 -- name: probe
+-- Only a transaction that has ended since the last probe can have changed the catalog.
+SELECT coalesce(({rows}), CASE WHEN snapshot <> %s THEN {capture} <> %s END, false), snapshot
+FROM (SELECT pg_current_snapshot()::text) AS now (snapshot)
+
+-- name: any_row
 -- Without the order, the server would expect a scan of the table to find a row soon.
 SELECT true FROM {table} WHERE {column} >= %s::{type} ORDER BY {column} LIMIT 1
 
--- name: probe_ranges
+-- name: any_row_in_ranges
 (SELECT true FROM {table} WHERE {column} >= %s::{type} ORDER BY {column} LIMIT 1)
 UNION ALL
 SELECT true FROM unnest(%s::{type}[], %s::{type}[]) AS missing (first, last),

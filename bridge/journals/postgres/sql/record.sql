@@ -55,10 +55,17 @@ SELECT journal FROM {tables} AS recorded WHERE oid = {oid}::oid
 SELECT prosrc FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace
 WHERE nspname = {schema_text} AND proname = ANY ({function_names}::name[])
 
+-- name: capture
+-- What decides whether a writer's row gets to the reader: the table with the journal's name, and
+-- its triggers. Undoing a change to these leaves no trace of the rows that were missed.
+concat(to_regclass({journal_name})::oid, ARRAY(
+  SELECT concat_ws(':', oid, xmin, (SELECT xmin FROM pg_catalog.pg_proc AS p WHERE p.oid = tgfoid))
+  FROM pg_catalog.pg_trigger WHERE tgrelid = ANY ({oids}::oid[]) ORDER BY oid))
+
 -- name: version
 -- Runs after each page, so it only looks up catalog rows by oid and takes no lock on the journal.
--- {oids} are the journal and its partitions. The first column changes whenever anything that an
--- inspection checks has changed.
+-- {oids} are the journal and its partitions. The first two columns change whenever anything that
+-- an inspection checks has changed.
 SELECT ARRAY(
   SELECT concat_ws(':', oid, xmin, row_security_active(oid)) FROM pg_catalog.pg_class
   WHERE oid = ANY ((SELECT ARRAY[{relations}]::oid[] || {oids}::oid[])::oid[])
@@ -72,12 +79,10 @@ SELECT ARRAY(
   UNION ALL
   SELECT 'subscription ' || srsubid FROM pg_catalog.pg_subscription_rel WHERE srrelid = {oid}::oid
   UNION ALL
-  SELECT concat_ws(':', oid, xmin, (SELECT xmin FROM pg_catalog.pg_proc AS p WHERE p.oid = tgfoid))
-  FROM pg_catalog.pg_trigger WHERE tgrelid = ANY ({oids}::oid[])
-  UNION ALL
   SELECT xmin::text FROM pg_catalog.pg_sequence WHERE seqrelid = to_regclass({sequence_name})
   UNION ALL
   SELECT xmin::text FROM {state} WHERE app = '' AND journal = {table_text}
   ORDER BY 1)::text,
+  {capture},
   to_regclass({journal_name})::oid,
   (SELECT value FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'reanchor')
