@@ -2,8 +2,8 @@
 
 `TRANSITIONS` lists every change of phase.
 
-Two threads perform the effects. The *reader* reads and encodes ahead, one effect at a time, even
-during a transaction (`RelayMachine.prefetch`). The *publisher* commits one transaction after
+Two threads perform the effects. The *reader* reads and encodes, one effect at a time; in a backlog
+even during a transaction (`RelayMachine.prefetch`). The *publisher* commits one transaction after
 another. A publisher failure drops everything that was read, because the cursor in memory is valid
 only for the producer under which it was read or committed.
 """
@@ -301,12 +301,9 @@ class RelayMachine(Generic[R]):
                 return ConfirmFencing(self._known_owners, refused.identity if refused else None)
 
     def _running(self, now_ms: float) -> Effect[R]:
-        effect: Effect[R] | None
-        if (effect := self.prefetch(now_ms)) is not None:
+        effect: Effect[R] | None = self._publish() if self._drained else None
+        if effect := effect or self.prefetch(now_ms) or self._publish():
             return effect
-        if (batch := self.accumulator.take()) is not None:
-            topics = tuple(self._topics.values())
-            return Publish(batch, replace(self._held_cursor(), topics=topics))
         if self._reopen:
             self._restart(PhaseEvent.BATCH_LIMIT_LOWERED)
             return self._startup_effect()
@@ -316,6 +313,11 @@ class RelayMachine(Generic[R]):
             self._stop_with(self.accumulator.halt or self._not_caught_up())
             return Stop(self._exit_error)
         return WaitUntil(now_ms + _READER_WAIT_MS if self._reading else self._timers.wake_at_ms)
+
+    def _publish(self) -> Publish[R] | None:
+        if (batch := self.accumulator.take()) is None:
+            return None
+        return Publish(batch, replace(self._held_cursor(), topics=tuple(self._topics.values())))
 
     def _stopping(self, now_ms: float, limit_ms: float) -> Effect[R]:
         is_healthy = self.phase is Phase.RUNNING and not self._failures and not self._must_end()
@@ -353,7 +355,9 @@ class RelayMachine(Generic[R]):
             entity = self.accumulator.parked[request.key]
             uncommitted = self.accumulator.uncommitted(entity.persistence_id)
             return ReadParked(self._generation, entity, request, uncommitted)
-        if not reads:
+        # Reading ahead only helps a backlog. At the journal's end, the rows that arrive during a
+        # transaction would miss that page, and with it the next transaction.
+        if not reads or (self._drained and self._performing is not None):
             return None
         position = self._read_position or cursor.position
         parked, wait_ms = self.accumulator.parked_ids, self.log_wait_ms(now_ms)

@@ -6,6 +6,7 @@ from bridge.core.relay.effects import (
     CheckTopics,
     Publish,
     ReadPage,
+    RenewWitness,
     Verdict,
     WaitUntil,
 )
@@ -44,14 +45,14 @@ def test_a_wait_ends_when_the_topics_are_due():
     harness.expect(CheckTopics)
 
 
-def test_a_commit_that_makes_the_witness_due_ends_the_wait():
+def test_a_witness_that_a_commit_makes_due_precedes_the_next_wait():
     harness = _waiting()
     harness.now += 5_000
     harness.read(_last_page(row(1)))
-    assert harness.expect(ReadPage).wait_ms == 500
     assert harness.machine.log_wait_ms(harness.now) == 500
     harness.publish()
     assert harness.machine.log_wait_ms(harness.now) == 0
+    harness.expect(RenewWitness)
 
 
 def test_a_stop_ends_the_wait():
@@ -61,10 +62,9 @@ def test_a_stop_ends_the_wait():
     assert harness.machine.log_wait_ms(harness.now) == 0
 
 
-def test_a_failed_transaction_ends_the_wait():
+def test_no_wait_follows_a_failed_transaction():
     harness = _waiting()
     harness.read(_last_page(row(1)))
-    harness.expect(ReadPage)
     harness.do(Publish, failed(Verdict.NEW_PRODUCER))
     assert harness.machine.log_wait_ms(harness.now) == 0
 

@@ -58,10 +58,18 @@ def test_reading_stops_while_a_whole_transaction_waits() -> None:
 def test_a_page_that_exhausts_its_window_moves_the_cursor_past_the_window() -> None:
     harness = Harness().start()
     harness.read(page(row(1), row(2), end=9, drained=True))
-    harness.expect(ReadPage)
     harness.publish()
     assert harness.machine.cursor is not None
     assert (harness.machine.cursor.position, harness.machine.cursor.rows) == (at(9), 2)
+
+
+def test_at_the_journals_end_the_next_page_is_read_after_the_transaction() -> None:
+    harness = Harness().start()
+    harness.read(page(row(1), drained=True))
+    transaction = harness.machine.next_effect(harness.now)
+    assert (type(transaction), harness.prefetch()) == (Publish, None)
+    harness.answer(transaction, published(transaction, harness.now))
+    assert harness.expect(ReadPage).position == at(1)
 
 
 def test_a_transaction_cut_short_leaves_the_rest_for_the_next() -> None:

@@ -62,9 +62,8 @@ def test_polls_of_an_idle_journal_back_off_to_the_interval_and_reset() -> None:
         pauses.append(harness.now - before)
     assert pauses == pytest.approx([*(1.2**polls for polls in range(17)), 20, 20])
     harness.read(page(row(1), drained=True))
-    reading = harness.expect(ReadPage)
     harness.publish()
-    harness.answer(reading, page(end=1, drained=True))
+    harness.read(page(end=1, drained=True))
     assert harness.expect(WaitUntil).at_ms == harness.now + 1
 
 
