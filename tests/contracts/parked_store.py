@@ -62,6 +62,13 @@ class ParkedStoreContract:
         assert subject.publisher().open(BATCH_BYTES) is None
         assert store.read().entities == {}
 
+    def test_only_the_last_record_of_a_key_is_decoded(
+        self, subject: KafkaSubject, topic: str
+    ) -> None:
+        last = _record(topic, entity_key(_ENTITY.persistence_id), encode_entity(_ENTITY))
+        _commit(subject, last._replace(value=b"superseded"), last)
+        assert subject.parked_store(topic).read().entities == {"Ünï/1": _ENTITY}
+
     def test_a_foreign_record_needs_an_operator(self, subject: KafkaSubject, topic: str) -> None:
         _commit(subject, _record(topic, b"entity/x", b"garbage"))
         with pytest.raises(OperatorError):
