@@ -58,6 +58,7 @@ def decode_cursor(data: bytes) -> Cursor:
 
 
 def _to_record(cursor: Cursor) -> Record:
+    routing, last = cursor.routing, cursor.last_events
     return {
         "app": cursor.app,
         "journal": cursor.journal,
@@ -74,8 +75,9 @@ def _to_record(cursor: Cursor) -> Record:
         "rows": cursor.rows,
         "committed_at_ms": cursor.committed_at_ms,
         "resharding": None if cursor.resharding is None else asdict(cursor.resharding),
-        "routing": cursor.routing and _routing_record(cursor.routing),
-        "last_events": cursor.last_events and _last_events_record(cursor.last_events),
+        # Without a union's branch, the writer would validate the whole value to find it.
+        "routing": routing and ("bridge.cursor.Routing", _routing_record(routing)),
+        "last_events": last and ("bridge.cursor.LastEvents", _last_events_record(last)),
     }
 
 

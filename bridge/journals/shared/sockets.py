@@ -1,14 +1,17 @@
 """Wait for input on a log's connection."""
 
-from selectors import EVENT_READ, DefaultSelector
+import selectors
 
 __all__ = ["is_readable"]
+
+_Selector = getattr(selectors, "PollSelector", selectors.DefaultSelector)
+"""`select` fails for descriptors above 1,023, and `epoll` takes more system calls."""
 
 
 def is_readable(descriptor: int, timeout_s: float, wakeup: int | None = None) -> bool:
     """Wait for input; return False if the time is up, or if `wakeup` is readable."""
-    with DefaultSelector() as selector:  # `select` fails for descriptors above 1,023
-        selector.register(descriptor, EVENT_READ)
+    with _Selector() as selector:
+        selector.register(descriptor, selectors.EVENT_READ)
         if wakeup is not None:
-            selector.register(wakeup, EVENT_READ)
+            selector.register(wakeup, selectors.EVENT_READ)
         return [key.fd for key, _ in selector.select(timeout_s)] == [descriptor]

@@ -169,21 +169,16 @@ class Decoder:
         values, size = values_of(row, plan.slots, len(self._columns))
         if plan.names:
             values[-2:] = plan.names
-        left_out = _NOTHING
-        if size > max_bytes or type(row.message) is memoryview:
+        left_out, message = _NOTHING, row.message
+        if size > max_bytes or type(message) is memoryview:
             left_out = self._copy_within(values, plan, max_bytes)
             size = sum(map(len, filter(None, values)))
+        if self._keeps_rows and not (keys_only or left_out) and len(message) <= self._kept_bytes:
+            whole = message if type(message) is bytes else bytes(message)
+            return WalRow(sort_key, plan.types, values, left_out, len(whole), 0, relation, whole)
         for slot in plan.binary:
             size -= len(values[slot] or b"") // 2
-        message = None
-        if (
-            self._keeps_rows
-            and not (keys_only or left_out)
-            and len(row.message) <= self._kept_bytes
-        ):
-            message = bytes(row.message)
-            size = max(size, len(message))
-        found = WalRow(sort_key, plan.types, values, left_out, size, 0, relation, message)
+        found = WalRow(sort_key, plan.types, values, left_out, size, 0, relation)
         if left_out and self._keeps_rows and not keys_only:
             self._abridge(found, row, relation, plan)
         return found

@@ -8,10 +8,10 @@ declines a page with anything else, such as a row that must be parked. Values mu
 import json
 import re
 from binascii import a2b_hex
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import filterfalse, repeat
-from operator import attrgetter
+from operator import add, attrgetter
 from typing import Any, TypeVar
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits
@@ -94,7 +94,9 @@ class _Page:
     def texts(self, name: str | None, types: Collection[str] = _PRINTED_AS_CAST) -> _Texts:
         if name is None:
             return [None] * self.count
-        return [None if value is None else value.decode() for value in self.printed(name, types)]
+        if all(values := self.printed(name, types)):
+            return list(map(bytes.decode, values))
+        return [None if value is None else value.decode() for value in values]
 
     def parsed(
         self, name: str, types: Collection[str], parse: Callable[[str], tuple[_T, ...]]
@@ -178,8 +180,11 @@ class PlainRows:
             return page.parsed(layout.metadata, _PRINTED_AS_CAST, self._parse_metadata)
         found: Sequence[tuple[tuple[str, str], ...]] = [()] * page.count
         for header, name in sorted({reference(n).header: n for n in layout.headers}.items()):
-            pairs = zip(found, page.texts(name), strict=True)
-            found = [(*before, (header, text)) if text else before for before, text in pairs]
+            texts = page.texts(name)
+            own: Iterable[Any] = zip(zip(repeat(header), texts))
+            if not all(texts):
+                own = (one if text else () for one, text in zip(own, texts, strict=True))
+            found = list(map(add, found, own))
         return found
 
 
