@@ -1,6 +1,6 @@
 """The keys and values of the compacted topic of parked entities, and the state they build."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
@@ -191,6 +191,15 @@ class ParkedLedger:
     def has_lost(self, persistence_id: str, sequence_nr: int) -> bool:
         """Return whether the topics hold a lost event with this sequence number."""
         return in_runs(self.lost.get(persistence_id, ()), sequence_nr)
+
+    def apply_all(self, records: Iterable[tuple[bytes | None, bytes | None]]) -> None:
+        """Apply each key's last value. An entity's record is rewritten for each parked event."""
+        latest: dict[bytes | None, bytes | None] = {}
+        for key, value in records:
+            latest.pop(key, None)
+            latest[key] = value
+        for key, value in latest.items():
+            self.apply(key, value)
 
     def apply(self, key: bytes | None, value: bytes | None) -> None:
         """Apply one record; a tombstone deletes its key.

@@ -210,9 +210,7 @@ class MemoryParkedStore:
         ledger = ParkedLedger()
         with translated_errors("reading the parked entities"):
             records = self._broker.committed(*self._where)
-        for record in records:
-            if record.offset < end:
-                ledger.apply(record.key, record.value)
+        ledger.apply_all((one.key, one.value) for one in records if one.offset < end)
         return ledger
 
 

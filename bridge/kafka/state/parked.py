@@ -12,7 +12,6 @@ from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.state.state_partition import StatePartition
 
 __all__ = ["KafkaParkedStore", "request_release", "write_requests"]
@@ -69,24 +68,13 @@ class KafkaParkedStore:
                 )
             if self._next < end:
                 with self._log.reader() as committed:
-                    latest = _compacted(committed(self._next, end))
-                for key, value in latest.items():
-                    self._ledger.apply(key, value)
+                    self._ledger.apply_all((r.key, r.value) for r in committed(self._next, end))
             self._next = end
         except KafkaException as e:
             raise to_bridge_error(
                 e, f"reading the parked entities in {self._log.display_name}"
             ) from e
         return self._ledger
-
-
-def _compacted(records: Iterable[LogRecord]) -> dict[bytes | None, bytes | None]:
-    """Keep each key's last value. An entity's record is written again for each parked event."""
-    latest: dict[bytes | None, bytes | None] = {}
-    for record in records:
-        latest.pop(record.key, None)
-        latest[record.key] = record.value
-    return latest
 
 
 def request_release(
