@@ -19,12 +19,12 @@ from bridge.relay.process.takeover_check import confirmed_mismatch
 from bridge.relay.take_over import TakeOver
 
 __all__ = [
+    "are_topics_known",
     "backfills_by_id",
     "cursor_json",
     "cursor_lines",
     "identity_mismatch",
     "journal_topics",
-    "list_all_topics",
     "position_text",
     "read_cursors",
     "read_cursors_or_fail",
@@ -61,13 +61,13 @@ def journal_topics(
     if not names.is_known_by_use_alone:
         return found
     cursors = [one.cursor for one in read_cursors(config, journal, topics)]
-    if named is None and not list_all_topics(config, cursors):
+    if named is None and not are_topics_known(config, cursors):
         return found
     used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
     return [name for name in found if name in used]
 
 
-def list_all_topics(config: Config, cursors: Sequence[Cursor]) -> bool:
+def are_topics_known(config: Config, cursors: Sequence[Cursor]) -> bool:
     """Return whether the cursors list every topic in use. Those that replace lost ones do not."""
     return len(cursors) == config.relay.shards and not any(one.resharding for one in cursors)
 

@@ -39,7 +39,7 @@ from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
-from bridge.ops.cursors.show import journal_topics, list_all_topics
+from bridge.ops.cursors.show import are_topics_known, journal_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.reinstallation import EarlierEvents
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -336,7 +336,7 @@ def _unlisted_topics(
     names = topic_names(config, journal)
     if not names.is_known_by_use_alone:
         return None
-    if list_all_topics(config, cursors):
+    if are_topics_known(config, cursors):
         return set()
     with _refusing_unproven(start):
         rows = rows_from(config, journal, start.cursor)
