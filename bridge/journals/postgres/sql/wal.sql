@@ -60,7 +60,11 @@ SELECT count(*) > 0,
        (SELECT min(attname::text) FROM pg_catalog.pg_attribute
         WHERE attrelid = to_regclass({table_text}) AND attgenerated <> ''
           AND attname = ANY ({read_columns}::name[])),
-       coalesce(count(*) || ':' || sum(hashtextextended(c.oid || ':' || attached::text, 0)), '')
+       coalesce(count(*) || ':' || sum(hashtextextended(c.oid || ':' || attached::text, 0)), ''),
+       -- The table's own catalog row changes with most commands; that of its type with few.
+       (SELECT ARRAY[concat_ws(':', t.oid, t.typowner, t.typacl), t.xmin::text]
+        FROM pg_catalog.pg_type AS t
+        WHERE t.oid = (SELECT reltype FROM pg_catalog.pg_class WHERE oid = to_regclass({table_text})))
 FROM tree, LATERAL (SELECT * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
 
 -- name: tables_and_slot

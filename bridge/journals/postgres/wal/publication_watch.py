@@ -20,6 +20,8 @@ class Tables(NamedTuple):
         unpublished: a child table, other than a partition, that the publication lacks.
         generated: a column that the layout reads and the log lacks.
         version: changes whenever a partition is attached or detached.
+        row_type: the identity, owner and privileges of the table's row type, and the version of its
+            catalog row. Only a rename changes the second without the first.
     """
 
     exists: bool
@@ -27,6 +29,7 @@ class Tables(NamedTuple):
     unpublished: str | None
     generated: str | None
     version: str
+    row_type: list[str] | None
 
     def problem(self, display_name: str) -> Finding | None:
         """Return why the WAL cannot deliver all events of these tables; None if it can."""
@@ -79,6 +82,7 @@ class TableWatch:
         self._display_name = table.display_name
         self._names = names
         self._checked: str | None = None
+        self._row_type: list[str] | None = None
         parts = {name: sql.SQL(names.statement(name)) for name in ("tables", "look")}
         self._statement = names.statement("tables_and_slot", **parts).encode()
 
@@ -86,13 +90,14 @@ class TableWatch:
         """Check the tables' current state; return the slot's too, unless this has changed it.
 
         Raises:
-            SetupError: the table is gone, or a column that is read is generated.
+            SetupError: the table is gone or has been away, or a column that is read is generated.
         """
         [row] = self._conn.execute(self._statement, prepare=True)
         tables = Tables(*row[: len(Tables._fields)])
         if not tables.exists:
             what = f"table {self._display_name} does not exist"
             raise SetupError(what, "rename it back", code="journal-unfit")
+        self._require_not_renamed(tables.row_type)
         if tables.generated:
             refuse([tables.problem(self._display_name)])
         if tables.unlogged:
@@ -107,6 +112,17 @@ class TableWatch:
         else:
             return SlotStatus(*row[len(tables) :])
         return None
+
+    def _require_not_renamed(self, now: list[str] | None) -> None:
+        """Notice a swap that was undone since the last check, as during a wait for the log."""
+        then, self._row_type = self._row_type, now
+        if then and now and then[0] == now[0] and then != now:
+            raise SetupError(
+                f"table {self._display_name} was renamed, and renamed back: rows of another table "
+                "that had its name meanwhile are not published",
+                "if there are such rows, insert them into this table; then restart the relay",
+                code="journal-unfit",
+            )
 
     def _check_partitions(self) -> None:
         """Rows that a table held when it was attached were never inserted into the journal."""

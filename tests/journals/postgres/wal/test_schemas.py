@@ -104,7 +104,10 @@ def test_ordinary_migrations_stop_nothing(create: Create) -> None:
         "ALTER TABLE ev ALTER nr TYPE bigint, ALTER body TYPE jsonb USING to_jsonb(nr)",
         "CREATE TABLE ev_q PARTITION OF ev FOR VALUES IN ('q')",
         "CREATE INDEX ON ev (nr)",
-        "VACUUM FULL ev, pg_inherits, pg_publication, pg_publication_rel",
+        "ALTER TABLE ev OWNER TO pg_database_owner; GRANT SELECT ON ev TO PUBLIC",
+        "REVOKE USAGE ON TYPE ev FROM PUBLIC",
+        "CREATE TABLE _ev ()",  # renames the array type of ev
+        "VACUUM FULL ev, pg_inherits, pg_publication, pg_publication_rel, pg_type",
     )
     seen = []
     for nr, migration in enumerate(migrations):
@@ -342,6 +345,29 @@ def test_hidden_rows_stop_the_relay_until_init(create: Create, kind: str) -> Non
             attempt()
     assert events.installer().inspect().errors
     events.assert_init_recovers()
+
+
+@pytest.mark.parametrize(
+    ("away", "back"),
+    [
+        ("ALTER TABLE ev RENAME TO old", "ALTER TABLE old RENAME TO ev"),
+        ("CREATE SCHEMA s; ALTER TABLE ev SET SCHEMA s", "ALTER TABLE s.ev SET SCHEMA public"),
+    ],
+    ids=["name", "schema"],
+)
+def test_a_swap_that_is_undone_between_two_reads_stops_the_relay(create, away, back):
+    events = create(TABLE)
+    events.add(1)
+    reading = Reading(events)
+    reading.poll()
+    events.run(f"CREATE TABLE copy (LIKE ev); {away}; ALTER TABLE copy RENAME TO ev")
+    events.add(2)
+    events.run(f"ALTER TABLE ev RENAME TO copy; {back}")
+    with pytest.raises(SetupError, match="renamed back"):
+        reading.poll()
+    events.run("INSERT INTO ev TABLE copy")
+    reading.restart()
+    assert contents(reading.poll()) == expected(2)
 
 
 def test_a_partition_that_is_written_after_it_is_attached_stops_nothing(create: Create) -> None:
