@@ -117,6 +117,8 @@ def ratios_table(comparisons: Sequence[Comparison], columns: Collection[str] = S
 
 
 def ratio_with_range(values: Sequence[float], baseline: Sequence[float]) -> str:
-    """Return the median of the rounds' ratios, with the lowest and the highest."""
+    """Return the median of the rounds' ratios, with the lowest and the highest; "" if none."""
+    if not all(baseline):  # an idle session may use no CPU time at all
+        return ""
     ratios = [value / other for value, other in zip(values, baseline, strict=True)]
     return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"

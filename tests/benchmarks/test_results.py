@@ -80,6 +80,12 @@ def test_ratios_compare_each_side_with_debezium() -> None:
     ]
 
 
+def test_there_is_no_ratio_to_a_cost_of_zero() -> None:
+    rounds = {"Debezium": {"idle_database": [0.0, 0.1]}, "binlog": {"idle_database": [0.4, 0.4]}}
+    found = ratios_table([Comparison("MariaDB", 1, rounds)], ["idle_database"])
+    assert found.endswith("| MariaDB | bridge, `binlog` | |")
+
+
 def test_figures_need_no_debezium() -> None:
     alone = Comparison("MariaDB", 1, {"gaps": {"rows_per_s": [61_234], "p99_ms": [9]}})
     assert figures_table([alone]).endswith("| MariaDB | bridge, `gaps` | 61,200 | | | | 9.0 ms |")
