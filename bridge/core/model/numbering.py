@@ -5,23 +5,33 @@ the end of each row's sort key. So the number is committed with the records, and
 read again after a crash gets the same one.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from operator import add
 
-from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position, WalPosition
+from bridge.core.model.positions import (
+    BackfillPosition,
+    BinlogPosition,
+    Position,
+    SortKey,
+    WalPosition,
+)
 from bridge.core.model.rows import JournalRow, Page, UnreadableRow, new_row
 
-__all__ = ["last_number", "numbered"]
+__all__ = ["counted", "last_number", "numbered", "numbered_places", "with_numbers"]
 
 
 def numbered(page: Page) -> Page:
     """Return a page of the log with its events numbered, counting on from its window."""
+    return counted(replace(page, rows=with_numbers(page.rows, last_number(page.window) + 1)))
+
+
+def counted(page: Page) -> Page:
+    """Return a page of numbered events with the last number in its end."""
     if not isinstance(page.end, WalPosition | BinlogPosition):
         raise TypeError(f"{page.end} is no position in a log")
-    last = last_number(page.window)
-    rows = _with_numbers(page.rows, last + 1) if page.rows else []
-    return replace(page, rows=rows, end=replace(page.end, last_number=last + len(rows)))
+    last = last_number(page.window) + len(page.rows)
+    return replace(page, end=replace(page.end, last_number=last))
 
 
 def last_number(position: Position | None) -> int:
@@ -34,11 +44,19 @@ def last_number(position: Position | None) -> int:
     return 0
 
 
-def _with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:
+def numbered_places(places: Iterable[SortKey], numbers: Iterable[int]) -> Iterator[SortKey]:
+    """Append each event's number to its sort key."""
+    return map(add, places, zip(numbers))
+
+
+def with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:
+    """Return the events with consecutive numbers."""
+    if not rows:
+        return []
     ids, _, *others, places = zip(*rows, strict=True)
     numbers = list(range(first, first + len(rows)))
-    numbered_places = map(add, places, zip(numbers))
-    found = list(map(new_row, zip(ids, numbers, *others, numbered_places, strict=True)))
+    columns = (ids, numbers, *others, numbered_places(places, numbers))
+    found = list(map(new_row, zip(*columns, strict=True)))
     if UnreadableRow not in map(type, rows):
         return found
     pairs = zip(rows, found, strict=True)

@@ -1,6 +1,7 @@
 """Map logged values to events with the layout's SQL, which the trigger and the backfill use too.
 
 A page's values are sent back to the server. A payload that no expression reads stays here.
+Pages of plain values skip that round trip; see `plain_rows`.
 """
 
 import hashlib
@@ -8,7 +9,7 @@ import json
 import uuid
 from base64 import b64encode
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any, NamedTuple
 
 from bridge.core.model.paging import PageLimits
@@ -25,6 +26,7 @@ from bridge.journals.mysql.db.session import MysqlSession, TooDeepError
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
 from bridge.layouts import TagColumn, reference
 
 __all__ = ["CommittedRow", "RowEvaluator"]
@@ -34,6 +36,13 @@ _STATEMENT_BYTES = 524_288
 
 _VALUE_OVERHEAD = 32
 _STATEMENT_OVERHEAD = 1_024
+
+_PLAIN_TYPES = {
+    "bigint": PlainType.INTEGER,
+    "text": PlainType.STRING,
+    "uuid": PlainType.STRING,
+    "blob": PlainType.BYTES,
+}
 
 
 class CommittedRow(NamedTuple):
@@ -68,6 +77,8 @@ class RowEvaluator:
         self._make = table.row_maker
         self._limits = limits
         self._as_keys = as_keys
+        self._plain = PlainRows(layout, limits.event)
+        self._names = layout.names
         self._payload = reference(layout.payload).column.lower()
         prefixes = layout.tags.prefixes if isinstance(layout.tags, TagColumn) else ()
         others = (*layout.key, *layout.headers, *prefixes, layout.tag_column, layout.timestamp)
@@ -84,7 +95,34 @@ class RowEvaluator:
         Raises:
             OperatorError: a row's values do not fit in a statement.
         """
-        found = [pair for block in _blocks(rows) for pair in self._events(block)]
+        events: list[JournalRow] = []
+        for _, group in groupby(rows, key=lambda row: id(row.logged.columns)):
+            alike = list(group)
+            events += self._converted_here(alike) or self._converted_by_server(alike)
+        return events
+
+    def _converted_here(self, alike: Sequence[CommittedRow]) -> list[JournalRow] | None:
+        if self._as_keys or self._adds_receipts:  # only the server computes their digests
+            return None
+        rows, committed_ms, places = zip(*alike, strict=True)
+        by_column = zip(*[row.values for row in rows], strict=True)
+        logged = {
+            column.name.lower(): (column, values)
+            for column, values in zip(rows[0].columns, by_column, strict=False)
+        }
+        if Withheld in map(type, chain.from_iterable(values for _, values in logged.values())):
+            return None
+        types, printed = {}, {}
+        for name in self._names:
+            column, values = logged[name.lower()]
+            kind = self._kind(column)
+            is_time = column.type_name in ("DATETIME", "TIMESTAMP")
+            types[name] = PlainType.TIME if is_time else _PLAIN_TYPES.get(kind)
+            printed[name] = _printed(values, kind)
+        return self._plain.events(LoggedColumns(types, printed, committed_ms, places))
+
+    def _converted_by_server(self, alike: Sequence[CommittedRow]) -> list[JournalRow]:
+        found = [pair for block in _blocks(alike) for pair in self._events(block)]
         if found and self._adds_receipts:
             add_receipts(self._session, self._table, [key for _, key in found])
         return [event for event, _ in found]
@@ -195,24 +233,35 @@ class RowEvaluator:
 
 
 def _blocks(rows: Sequence[CommittedRow]) -> Iterator[list[CommittedRow]]:
-    """Yield runs of rows that have the same columns, and fit in a statement."""
-    for _, alike in groupby(rows, key=lambda row: id(row.logged.columns)):
-        block: list[CommittedRow] = []
-        room = _STATEMENT_BYTES
-        for row in alike:
-            size = row.logged.size + _VALUE_OVERHEAD * len(row.logged.columns)
-            if block and size > room:
-                yield block
-                block, room = [], _STATEMENT_BYTES
-            block.append(row)
-            room -= size
-        yield block
+    """Yield runs of rows that fit in a statement."""
+    block: list[CommittedRow] = []
+    room = _STATEMENT_BYTES
+    for row in rows:
+        size = row.logged.size + _VALUE_OVERHEAD * len(row.logged.columns)
+        if block and size > room:
+            yield block
+            block, room = [], _STATEMENT_BYTES
+        block.append(row)
+        room -= size
+    yield block
+
+
+def _printed(values: Sequence[Any], kind: str) -> Sequence[bytes | None]:
+    if kind in ("bigint", "bit"):
+        return [None if value is None else b"%d" % value for value in values]
+    if kind == "uuid":
+        return [None if value is None else _uuid_text(value) for value in values]
+    return values
+
+
+def _uuid_text(value: bytes) -> bytes:
+    return str(uuid.UUID(bytes=value)).encode()
 
 
 def _sent(value: Value, kind: str) -> str | None:
     """Return an integer in digits, and bytes in Base64; None for a value that was skipped."""
     if isinstance(value, bytes):
-        return b64encode(str(uuid.UUID(bytes=value)).encode() if kind == "uuid" else value).decode()
+        return b64encode(_uuid_text(value) if kind == "uuid" else value).decode()
     return str(value) if isinstance(value, int) else None
 
 

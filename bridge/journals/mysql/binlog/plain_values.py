@@ -46,7 +46,7 @@ def plain_fields(
 
 
 def plain_values(data: bytes, fields: Sequence[Field], width: int) -> list[list[Any]]:
-    """Return `width` values for each row in `data`; None for NULL.
+    """Return `width` values for each row in `data`; None for NULL. The last is the row's end.
 
     Raises:
         ValueError: the fields do not describe the data.
@@ -68,6 +68,7 @@ def plain_values(data: bytes, fields: Sequence[Field], width: int) -> list[list[
                     else:
                         values[slot] = value
                 nulls >>= 1
+            values[-1] = at
             rows.append(values)
     except struct.error:
         raise ValueError(_WRONG_LENGTH) from None

@@ -6,8 +6,9 @@ values of `bridge` and `actor-ts` form raw rows as they are; `evaluation` maps a
 
 import hashlib
 import zlib
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from io import SEEK_CUR, BytesIO
 from typing import Any, NamedTuple
 from weakref import WeakMethod
@@ -73,6 +74,10 @@ class RowValues(NamedTuple):
 
 
 LoggedRow = BinlogRow | RowValues
+
+# These run for every event, and a named tuple's own constructor is twice as slow.
+_new_image: Callable[[tuple[object, ...]], RowImage] = partial(tuple.__new__, RowImage)
+_new_values: Callable[[tuple[object, ...]], RowValues] = partial(tuple.__new__, RowValues)
 
 _Renames = Callable[[], Generator[Mapping[str, str], None, None]]
 
@@ -144,11 +149,12 @@ class RowDecoder:
             if event.kind in _COMPRESSED_ROWS:
                 body = inflated = InflatedBody(body.read, end - body.tell())
                 end = inflated.end
+            fields = self._fields if end <= self._plain_bytes else None
             if not self._is_copied:
-                return list(self._row_values(body, end))
-            if self._fields is None or end > self._plain_bytes:
+                return self._row_values(body, end, fields)
+            if fields is None:
                 return [self._row(values) for values in self._values(body, end)]
-            found = plain_values(body.read(end - body.tell()), self._fields, _UNREAD + 1)
+            found = plain_values(body.read(end - body.tell()), fields, _UNREAD + 1)
             return list(map(self._plain_row, found))
         except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
@@ -173,11 +179,12 @@ class RowDecoder:
             logged = self._logged(columns, int.from_bytes(present, "little"))
             self._readers = [self._reader(column) for column in logged]
             slots = [at for at, _ in self._readers]
-            if self._is_copied:
-                self._fields = plain_fields(logged, slots, integers=_NUMBERS, unread=_UNREAD)
-            else:
+            integers: Collection[int] = _NUMBERS
+            if not self._is_copied:
                 self._all_columns = logged
                 self._columns = [logged[slots.index(at)] for at in range(self._unread)]
+                integers = [at for at, one in enumerate(self._columns) if not one.has_length]
+            self._fields = plain_fields(logged, slots, integers=integers, unread=self._unread)
             self._described = (description, present)
 
     def _rename(self, columns: Sequence[LoggedColumn]) -> None:
@@ -195,7 +202,8 @@ class RowDecoder:
                     return
         self._never_renamed = logged
 
-    def _values(self, body: Body, end: int) -> Iterator[list[Value]]:
+    def _values(self, body: Body, end: int) -> Iterator[list[Any]]:
+        """Yield what `plain_values` returns, for columns of any type."""
         readers = self._readers
         while body.tell() < end:
             values: list[Value] = [None] * (self._unread + 1)
@@ -207,21 +215,29 @@ class RowDecoder:
                 nulls >>= 1
             if not before < body.tell() <= end:
                 raise ValueError("its length does not match the types of its columns")
+            values[-1] = body.tell()
             yield values
 
-    def _row_values(self, body: Body, end: int) -> Iterator[RowValues]:
+    def _row_values(self, body: Body, end: int, fields: list[Field] | None) -> list[LoggedRow]:
         """Keep each row's image too, unless the rows together are larger than an event may be."""
-        data, start = b"", 0
-        if end - body.tell() <= self._kept_bytes:
-            data = body.read(end - body.tell())
-            body, end = BytesIO(data), len(data)
-        for values in self._values(body, end):
-            size = sum(len(value) for value in values if type(value) is bytes)
-            image = RowImage(self._all_columns, data[start : body.tell()]) if data else None
-            start = body.tell()
-            yield RowValues(
-                values, self._columns, max(size, len(image.data)) if image else size, image
-            )
+        is_kept = end - body.tell() <= self._kept_bytes
+        data = body.read(end - body.tell()) if is_kept or fields else b""
+        found: Iterable[list[Any]]
+        if fields:
+            found = plain_values(data, fields, self._unread + 1)
+        else:
+            found = self._values(BytesIO(data), len(data)) if is_kept else self._values(body, end)
+        rows: list[LoggedRow] = []
+        start = 0
+        for values in found:
+            image, size = None, 0
+            if is_kept:
+                image = _new_image((self._all_columns, data[start : values[-1]]))
+                size, start = values[-1] - start, values[-1]
+            if not (is_kept and fields):  # a converted value may be larger than the logged one
+                size = max(size, sum([len(value) for value in values if type(value) is bytes]))
+            rows.append(_new_values((values, self._columns, size, image)))
+        return rows
 
     def _logged(self, columns: Sequence[LoggedColumn], present: int) -> list[LoggedColumn]:
         logged = [column for index, column in enumerate(columns) if present >> index & 1]

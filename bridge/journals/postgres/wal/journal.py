@@ -13,7 +13,7 @@ from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
-from bridge.core.model.numbering import numbered
+from bridge.core.model.numbering import counted, with_numbers
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
@@ -277,10 +277,7 @@ class WalJournal(PostgresReader):
             self._barrier.wait_for(session.conn, log)
         if found:
             try:
-                if self._table.is_pattern:
-                    rows, taken = rows_of_members(session.rows, session.decoder, found)
-                else:
-                    rows, taken = session.rows.rows(found)
+                rows, taken = self._events(session, found, position)
             except OperatorError:  # name the cause if it is a column list or a generated column
                 self._require_complete(session, position, moves=True)
                 raise
@@ -296,7 +293,17 @@ class WalJournal(PostgresReader):
         page = Page(rows, position, end, reached, log=str(log), repeated=repeated, wait=wait)
         if not self._table.numbers_events:
             return page
-        return replace(numbered(page), originals=partial(logged_originals, session.decoder, found))
+        return replace(counted(page), originals=partial(logged_originals, session.decoder, found))
+
+    def _events(
+        self, session: "_Session", found: list[WalRow], after: WalPosition
+    ) -> tuple[list[JournalRow], int]:
+        """Return what `WalRowConverter.rows` does; events without numbers count on from `after`."""
+        first = after.last_number + 1 if self._table.numbers_events else None
+        if not self._table.is_pattern:
+            return session.rows.rows(found, first)
+        rows, taken = rows_of_members(session.rows, session.decoder, found)
+        return rows if first is None else with_numbers(rows, first), taken
 
     def _await_row(self, session: "_Session", limit_s: float, wakeup: int) -> None:
         if (at := session.at) is not None:

@@ -9,6 +9,7 @@ that round trip; see `plain_rows`.
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from itertools import groupby
+from operator import attrgetter
 from struct import Struct
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ from psycopg import Connection, errors, pq, sql
 from psycopg.adapt import Dumper
 from psycopg.postgres import types as builtin_types
 
+from bridge.core.model.numbering import with_numbers
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import PageLimits
@@ -25,10 +27,10 @@ from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import logged_source
 from bridge.journals.postgres.wal.decoding import Types, WalRow
-from bridge.journals.postgres.wal.plain_rows import PlainRows
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.shared.outbox_table import RECEIPT_PREFIX, warn_of_no_receipts
 from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
 from bridge.layouts import reference
 
@@ -41,6 +43,16 @@ _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
 _LENGTH = Struct("!i")
 _NULL = _LENGTH.pack(-1)
+
+_PLAIN_TYPES = {
+    **dict.fromkeys(["smallint", "integer", "bigint"], PlainType.INTEGER),
+    **dict.fromkeys(["text", "character varying", "uuid"], PlainType.STRING),
+    **dict.fromkeys(["json", "jsonb"], PlainType.JSON),
+    **dict.fromkeys(["timestamp with time zone", "timestamp without time zone"], PlainType.TIME),
+    "bytea": PlainType.HEX,
+    "text[]": PlainType.ARRAY,
+}
+"""Not char(n) and boolean, whose cast to text differs from their printed value."""
 
 
 class UnfitRowsError(OperatorError):
@@ -112,13 +124,19 @@ class WalRowConverter:
         self._is_backfill = sql.SQL("false") if table.numbers_events else queries.is_backfill
         self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
-        self._plain = PlainRows(layout, read_columns(table), limits.event)
+        self._plain = PlainRows(layout, limits.event)
+        self._columns = read_columns(table)
         conn.adapters.register_dumper(_Column, _ColumnDumper)
 
-    def rows(self, found: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
+    def rows(
+        self, found: Sequence[WalRow], first: int | None = None
+    ) -> tuple[list[JournalRow], int]:
         """Return a page of events from the start of `found`, and how many rows it used up.
 
         Events of the backfill are left out.
+
+        Args:
+            first: the number of the first event, if the events are numbered here.
 
         Raises:
             UnfitRowsError: the columns of the first row do not fit the layout.
@@ -126,8 +144,9 @@ class WalRowConverter:
         types = found[0].types
         count = next((i for i, row in enumerate(found) if row.types != types), len(found))
         alike = found[:count]
-        if not self._is_utf8 or (events := self._plain.events(alike)) is None:
+        if (events := self._converted_here(alike, first)) is None:
             events, count = self._converted_by_server(alike)
+            events = events if first is None else with_numbers(events, first)
         elif not self._table.numbers_events and self._has_backfill:
             events = self._without_backfill(events)
         if events and self._adds_receipts:
@@ -140,6 +159,21 @@ class WalRowConverter:
             self._select(_ADD_RECEIPTS, alike)
         except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
             warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
+
+    def _converted_here(
+        self, alike: Sequence[WalRow], first: int | None
+    ) -> list[JournalRow] | None:
+        types = alike[0].types
+        if not self._is_utf8 or isinstance(types, str) or any(map(attrgetter("left_out"), alike)):
+            return None
+        values = zip(*[row.values for row in alike], strict=True)
+        logged = LoggedColumns(
+            dict(zip(self._columns, map(_PLAIN_TYPES.get, types), strict=True)),
+            dict(zip(self._columns, values, strict=True)),
+            map(attrgetter("committed_ms"), alike),
+            [row.sort_key for row in alike],
+        )
+        return self._plain.events(logged, first)
 
     def _converted_by_server(self, alike: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
         raws, contents = self._evaluated(alike)
@@ -248,7 +282,7 @@ class WalRowConverter:
         parts = [sql.SQL(f"c{i}") for i in range(len(types))]
         casts = (
             sql.SQL(compose("wal", "cast", value=part, type=sql.SQL(to), column=parameter_safe(of)))
-            for part, to, of in zip(parts, types, read_columns(self._table), strict=True)
+            for part, to, of in zip(parts, types, self._columns, strict=True)
         )
         raw = compose(
             "wal",

@@ -84,7 +84,7 @@ def test_a_truncated_row_is_refused() -> None:
     fields = plain_fields(columns, [0, 1], integers=[0], unread=2)
     assert fields is not None
     row = struct.pack("<Bi", 0, -7) + b"\2\0\0ab"
-    assert plain_values(row + b"\3", fields, 2) == [[-7, b"ab"], [None, None]]
+    assert plain_values(row + b"\3", fields, 3) == [[-7, b"ab", 10], [None, None, 11]]
     for length in range(1, len(row)):
         with pytest.raises(ValueError, match="length does not match"):
-            plain_values(row[:length], fields, 2)
+            plain_values(row[:length], fields, 3)

@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
+from bridge.core.model.numbering import with_numbers
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.plain_rows import PlainRows
 from bridge.journals.postgres.wal.rows import WalRowConverter
+from bridge.journals.shared.plain_rows import PlainRows
 from bridge.layouts import FixedTags, Layout, TagColumn
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject
@@ -107,13 +108,14 @@ def compared(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     were_plain: list[bool] = []
     convert = WalRowConverter.rows
 
-    def rows(converter: WalRowConverter, found: Any) -> tuple[list[JournalRow], int]:
-        events = converter._plain.events(found)
+    def rows(converter: WalRowConverter, found: Any, first: int | None) -> Any:
+        events = converter._converted_here(found, None)
         were_plain.extend([events is not None] * len(found))
         if events is not None:
             assert (events, len(found)) == converter._converted_by_server(found)
             assert {type(row) for row in converter._converted_by_server(found)[0]} == {JournalRow}
-        return convert(converter, found)
+            assert converter._converted_here(found, 7) == with_numbers(events, 7)
+        return convert(converter, found, first)
 
     monkeypatch.setattr(WalRowConverter, "rows", rows)
     return were_plain

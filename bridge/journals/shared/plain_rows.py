@@ -1,33 +1,60 @@
 """Convert logged rows of plain values to events, column by column and without the server.
 
-The SQL of `source.sql` and the row mapper define what a layout means. This module covers the cases
-in which that SQL only copies a printed value, or nearly so, and returns the same events. It
+Each backend's `source.sql` and the row mapper define what a layout means. This module covers the
+cases in which that SQL only copies a printed value, or nearly so, and returns the same events. It
 declines a page with anything else, such as a row that must be parked. Values must be in UTF-8.
 """
 
 import json
 import re
 from binascii import a2b_hex
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from enum import Flag, auto
 from itertools import filterfalse, repeat
-from operator import add, attrgetter
-from typing import Any, TypeVar
+from operator import add
+from typing import Any, NamedTuple, TypeVar
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits
+from bridge.core.model.numbering import numbered_places
+from bridge.core.model.positions import SortKey
 from bridge.core.model.rows import JournalRow, new_row
-from bridge.journals.postgres.wal.decoding import WalRow
 from bridge.journals.shared.row_mapper import BAD_VALUE, manifest, metadata_parser, tag_parser
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 
-__all__ = ["PlainRows"]
+__all__ = ["LoggedColumns", "PlainRows", "PlainType"]
 
-_INTEGERS = frozenset({"smallint", "integer", "bigint"})
-_STRINGS = frozenset({"text", "character varying", "uuid"})
-_PRINTED_AS_CAST = _INTEGERS | _STRINGS | {"json", "jsonb"}
-"""Types whose cast to text gives the printed value; those of char(n) and boolean do not."""
 
-_TIMES = frozenset({"timestamp with time zone", "timestamp without time zone"})
+class PlainType(Flag):
+    """The types of columns whose values need no conversion by the server."""
+
+    INTEGER = auto()
+    STRING = auto()
+    JSON = auto()
+    BYTES = auto()
+    HEX = auto()  # bytes as PostgreSQL prints them
+    TIME = auto()  # ISO 8601; in UTC unless it has an offset
+    ARRAY = auto()  # of strings, as PostgreSQL prints it
+
+
+class LoggedColumns(NamedTuple):
+    """Some rows of a log by column, under the layout's names.
+
+    Attributes:
+        types: None for a type that is not plain.
+        values: as the server prints them; None for NULL.
+        committed_ms: the time of each row's commit.
+    """
+
+    types: Mapping[str, PlainType | None]
+    values: Mapping[str, Sequence[bytes | None]]
+    committed_ms: Iterable[int]
+    places: Sequence[SortKey]
+
+
+_PRINTED_AS_CAST = PlainType.INTEGER | PlainType.STRING | PlainType.JSON
+"""Types whose cast to text gives the printed value."""
+
 _UNQUOTED_ARRAY = re.compile(r'\{([^"{}]*)\}')
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -45,24 +72,23 @@ class _NotPlainError(ValueError):
 
 
 class _Page:
-    """The columns of some rows of the same types; a method raises for a type it does not cover."""
+    """Reads the columns of some rows; a method raises for a type it does not cover."""
 
-    def __init__(self, names: Sequence[str], rows: Sequence[WalRow]) -> None:
-        self.count = len(rows)
-        self.rows = rows
-        self._types = dict(zip(names, rows[0].types, strict=True))
-        values = zip(*[row.values for row in rows], strict=True)
-        self._values = dict(zip(names, values, strict=True))
+    def __init__(self, columns: LoggedColumns) -> None:
+        self._types, self._values, self.committed_ms, self.places = columns
+        self.count = len(self.places)
 
     def largest(self, name: str) -> int:
-        return max(map(len, filter(None, self._values.get(name, ()))), default=0)
+        """Return the size of a column's largest value, roughly as stored."""
+        size = max(map(len, filter(None, self._values.get(name, ()))), default=0)
+        return size // 2 if self._types.get(name) is PlainType.HEX else size
 
-    def printed(self, name: str, types: Collection[str]) -> Sequence[Any]:
-        if self._types.get(name) not in types:  # a path has none
+    def printed(self, name: str, types: PlainType) -> Sequence[Any]:
+        if (found := self._types.get(name)) is None or found not in types:  # a path has none
             raise _NotPlainError(name)
         return self._values[name]
 
-    def required(self, name: str, types: Collection[str]) -> Sequence[bytes]:
+    def required(self, name: str, types: PlainType) -> Sequence[bytes]:
         values = self.printed(name, types)
         if not all(values) and None in values:  # `all` is faster
             raise _NotPlainError(name)
@@ -81,17 +107,22 @@ class _Page:
         return ids
 
     def integers(self, name: str) -> list[int]:
-        return list(map(int, self.required(name, _INTEGERS)))
+        found = list(map(int, self.required(name, PlainType.INTEGER)))
+        if max(found) >= 2**63:  # an unsigned column
+            raise _NotPlainError(name)
+        return found
 
     def payloads(self, name: str, *, binary: bool) -> Sequence[bytes]:
+        if binary and self._types.get(name) is PlainType.HEX:
+            return [a2b_hex(value[2:]) for value in self.required(name, PlainType.HEX)]
         if binary:
-            return [a2b_hex(value[2:]) for value in self.required(name, {"bytea"})]
+            return self.required(name, PlainType.BYTES)
         values = self.required(name, _PRINTED_AS_CAST)
         for value in filterfalse(bytes.isascii, values):
             value.decode()  # raises for invalid bytes, as the server does
         return values
 
-    def texts(self, name: str | None, types: Collection[str] = _PRINTED_AS_CAST) -> _Texts:
+    def texts(self, name: str | None, types: PlainType = _PRINTED_AS_CAST) -> _Texts:
         if name is None:
             return [None] * self.count
         if all(values := self.printed(name, types)):
@@ -99,7 +130,7 @@ class _Page:
         return [None if value is None else value.decode() for value in values]
 
     def parsed(
-        self, name: str, types: Collection[str], parse: Callable[[str], tuple[_T, ...]]
+        self, name: str, types: PlainType, parse: Callable[[str], tuple[_T, ...]]
     ) -> list[tuple[_T, ...]]:
         """Parse each distinct value once; NULL and the empty string hold nothing."""
         values = self.printed(name, types)
@@ -108,15 +139,10 @@ class _Page:
 
 
 class PlainRows:
-    """Converts the rows of one journal.
+    """Converts the rows of one journal."""
 
-    Args:
-        names: of the columns in a `WalRow`.
-    """
-
-    def __init__(self, layout: Layout, names: Sequence[str], limits: EventLimits) -> None:
+    def __init__(self, layout: Layout, limits: EventLimits) -> None:
         self._layout = layout
-        self._names = names
         self._limits = limits
         self._parse_tags, self._parse_metadata = tag_parser(layout), metadata_parser(layout)
         tags = layout.tags
@@ -125,15 +151,17 @@ class PlainRows:
         self._described_by = [name for name in (*own, *prefixes, *layout.headers) if name]
         self._fixed_bytes = len(json.dumps([self._described_by, str(tags)]))
 
-    def events(self, rows: Sequence[WalRow]) -> list[JournalRow] | None:
-        """Return the event of each of these rows of the same types; None unless all are plain."""
-        if isinstance(rows[0].types, str) or any(map(attrgetter("left_out"), rows)):
-            return None
-        page, layout = _Page(self._names, rows), self._layout
+    def events(self, logged: LoggedColumns, first: int | None = None) -> list[JournalRow] | None:
+        """Return the event of each of these rows; None unless all are plain.
+
+        Args:
+            first: the number of the first event, if the events are numbered here.
+        """
+        page, layout = _Page(logged), self._layout
         if layout.skip or layout.binary_payload or not self._is_within_limits(page):
             return None
         try:
-            numbers = page.integers(layout.sequence_nr) if layout.sequence_nr else [0] * page.count
+            numbers, places = self._numbers(page, first)
             payloads = page.payloads(layout.payload, binary=layout.binary)
             media = layout.content_type_column
             columns = (
@@ -143,16 +171,26 @@ class PlainRows:
                 self._tags(page),
                 _times(page, layout),
                 map(manifest, payloads) if layout.typed_payload else page.texts(layout.event_type),
-                page.texts(media, _STRINGS) if media else repeat(layout.content_type, page.count),
+                page.texts(media, PlainType.STRING)
+                if media
+                else repeat(layout.content_type, page.count),
                 self._metadata(page),
-                map(attrgetter("sort_key"), rows),
+                places,
             )
         except BAD_VALUE:
             return None
         return list(map(new_row, zip(*columns, strict=True))) if min(numbers) >= 0 else None
 
+    def _numbers(self, page: _Page, first: int | None) -> tuple[list[int], Iterable[SortKey]]:
+        """Return the sequence numbers and the sort keys."""
+        if first is not None:
+            numbers = list(range(first, first + page.count))
+            return numbers, numbered_places(page.places, numbers)
+        name = self._layout.sequence_nr
+        return page.integers(name) if name else [0] * page.count, page.places
+
     def _is_within_limits(self, page: _Page) -> bool:
-        payload = page.largest(self._layout.payload) // (2 if self._layout.binary else 1)
+        payload = page.largest(self._layout.payload)
         metadata = _ESCAPED * (self._fixed_bytes + sum(map(page.largest, self._described_by)))
         return self._limits.size_problem(payload, metadata) is None
 
@@ -161,11 +199,11 @@ class PlainRows:
             case FixedTags(tags):
                 return [self._parse_tags(json.dumps(tags))] * page.count
             case TagColumn(name) if self._layout.is_own:
-                return page.parsed(name, {"text[]"}, _array)
+                return page.parsed(name, PlainType.ARRAY, _array)
             case TagColumn(name, "commas" | "json", None, ()):
                 return page.parsed(name, _PRINTED_AS_CAST, self._parse_tags)
             case TagColumn(name, "value", None, ()):
-                return page.parsed(name, _STRINGS, lambda tag: (tag,))
+                return page.parsed(name, PlainType.STRING, lambda tag: (tag,))
             case TagColumn(name, "value", None, prefixes):
                 columns = (page.required(one, _PRINTED_AS_CAST) for one in (*prefixes, name))
                 return [(b".".join(parts).decode(),) for parts in zip(*columns, strict=True)]
@@ -196,13 +234,13 @@ def _array(printed: str) -> _Tags:
     return tuple(dict.fromkeys(tags))
 
 
-def _times(page: _Page, layout: Layout) -> list[int]:
+def _times(page: _Page, layout: Layout) -> Iterable[int]:
     if (name := layout.timestamp) is None:
-        return [row.committed_ms for row in page.rows]
+        return page.committed_ms
     if layout.time_format == "ms":
         return page.integers(name)
     if layout.time_format != "time":
         raise _NotPlainError
     # Infinity, years before Christ and years after 9999 raise `ValueError`.
-    times = map(datetime.fromisoformat, map(bytes.decode, page.required(name, _TIMES)))
+    times = map(datetime.fromisoformat, map(bytes.decode, page.required(name, PlainType.TIME)))
     return [((t if t.tzinfo else t.replace(tzinfo=UTC)) - _EPOCH) // _MILLISECOND for t in times]
