@@ -111,7 +111,7 @@ def _writers(product: str, installs: _Installs, workload: Workload) -> Iterator[
                 url = (logging if "ordering" in journal else plain).create_database("bench")
             create_table(url)
             workload.prepare(url)
-            if journal:
+            if name != _NONE:
                 pipeline = Pipeline("bench", url, _UNUSED_BROKER, workload)
                 stack.enter_context(deploy_bridge(journal, pipeline))
             writers[name] = _Writer(stack.enter_context(open_cursor(url)), workload)

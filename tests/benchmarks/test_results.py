@@ -11,6 +11,7 @@ from benchmarks.harness.latency import Latency
 from benchmarks.harness.outbox import Workload, create_table, fill, open_cursor, row_number
 from benchmarks.harness.report import Comparison, figures_table, ratios_table
 from benchmarks.harness.rounds import alternate
+from benchmarks.writers import _writers
 
 _RESULTS = [
     Comparison(
@@ -84,6 +85,13 @@ def test_there_is_no_ratio_to_a_cost_of_zero() -> None:
     rounds = {"Debezium": {"idle_database": [0.0, 0.1]}, "binlog": {"idle_database": [0.4, 0.4]}}
     found = ratios_table([Comparison("MariaDB", 1, rounds)], ["idle_database"])
     assert found.endswith("| MariaDB | bridge, `binlog` | |")
+
+
+def test_an_install_with_default_keys_is_not_measured_as_none() -> None:
+    with _writers("SQLite", {"trigger": {}}, Workload()) as writers:
+        query = "SELECT count(*) > 0 FROM sqlite_master WHERE type = 'trigger'"
+        found = {name: one._cursor.execute(query).fetchone() for name, one in writers.items()}
+    assert found == {"none": (0,), "trigger": (1,)}
 
 
 def test_figures_need_no_debezium() -> None:
