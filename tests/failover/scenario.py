@@ -33,6 +33,7 @@ PARTITIONS = 2
 LIMIT_S = 180.0
 _WRITERS = 4
 _WRITER_PAUSE_S = 0.02
+_SLOW_PAUSE_S = 0.3
 _DELETE = (
     "WITH gone AS (DELETE FROM bridge_events WHERE persistence_id = %s RETURNING *) "
     "INSERT INTO written SELECT * FROM gone"
@@ -90,6 +91,7 @@ class _Traffic:
     def __init__(self, stage: Stage, *, deletes: bool = False) -> None:
         self._stage = stage
         self._deletes = deletes
+        self._pause_s = _WRITER_PAUSE_S
         self._stopping = threading.Event()
         self.acknowledged: list[Event] = []
         self.written_at: list[float] = []
@@ -110,6 +112,14 @@ class _Traffic:
             return any(event.payload in self.consumed for event in self.acknowledged[first:])
 
         wait_until(flows, LIMIT_S, "new events arrive")
+
+    @contextmanager
+    def slowed(self) -> Iterator[None]:
+        """Write little during the block, and return when the full rate is back."""
+        self._pause_s = _SLOW_PAUSE_S
+        yield
+        self._pause_s, count = _WRITER_PAUSE_S, len(self.written_at) + 4 * _WRITERS
+        wait_until(lambda: len(self.written_at) >= count, LIMIT_S, "the writers continue")
 
     def close(self) -> None:
         self._stopping.set()
@@ -133,7 +143,7 @@ class _Traffic:
                 events = rows(entity, 1 + number % 3, start=number + 1)
                 connection.execute("BEGIN")
                 target.append(connection, events)
-                let_pass(_WRITER_PAUSE_S)  # so that transactions overlap, and commit out of order
+                let_pass(self._pause_s)  # so that transactions overlap, and commit out of order
                 if self._deletes:
                     connection.execute(_DELETE, [entity])
                 connection.execute("COMMIT")
@@ -161,6 +171,9 @@ def pass_changes(stage: Stage, cluster: Cluster, changes: Sequence[Callable[[], 
         with closing(_Traffic(stage)) as traffic:
             traffic.await_flow(relays)
             for number, change in enumerate(changes, start=1):
+                # A new standby replays the whole log, which must not grow with each such replay.
+                with traffic.slowed():
+                    cluster.await_standby()
                 cluster.await_standby()
                 change()
                 _await_switch_overs(relays, number)
