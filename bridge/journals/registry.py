@@ -83,8 +83,10 @@ def open_journal(
     """
     factories, target = _resolve(config, name)
     owned = Shard(shard, config.relay.shards)
+    interval_s = config.relay.poll_interval_ms / 1000
     reader = factories.reader(
-        target, ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads(), only)
+        target,
+        ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads(), only, interval_s),
     )
     if target.purges_outbox:
         reader = ReaderWithPurgedKeys(reader, lambda: purged_keys(config, name))

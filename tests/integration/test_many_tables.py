@@ -78,6 +78,30 @@ def test_a_table_that_is_renamed_into_the_journal_is_reported(stage):
     assert "renamed into the journal" in stage.bridge.end_of_call("verify").out
 
 
+def test_a_table_that_was_unlogged_for_a_time_is_reported_and_recovered(stage):
+    _add_tenant(stage, "tenant_a")
+    stage.configure(schema="tenant_*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    stage.write("x", 1, table="tenant_a.outbox")
+    _add_tenant(stage, "tenant_b")
+    stage.sql("TRUNCATE tenant_b.outbox")
+    assert "table_change_undone" not in stage.bridge.end_of_run("relay", "--until-caught-up").err
+    stage.sql("ALTER TABLE tenant_a.outbox SET UNLOGGED")
+    stage.write("x", 2, table="tenant_a.outbox")
+    stage.sql("ALTER TABLE tenant_a.outbox SET LOGGED")
+    assert "table_change_undone" in stage.bridge.end_of_run("relay", "--until-caught-up").err
+    assert stage.verified() == {"missing": 1, "compared": 1}
+    assert "renamed or unlogged" in stage.bridge.end_of_call("verify").out
+    stage.sql(
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
+        " WHERE database = current_database() AND NOT temporary"
+    )
+    stage.bridge.call("init")
+    stage.bridge.call("cursors", "reanchor", "--drop-events", "--yes")
+    stage.drain()
+    assert stage.values() == {"tenant_a/x": [1, 2]}
+
+
 def test_a_pattern_that_matches_no_table_is_refused(stage):
     stage.configure(schema="tenant_*")
     refused = stage.bridge.end_of_call("init")

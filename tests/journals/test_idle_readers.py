@@ -132,6 +132,29 @@ def test_the_preconditions_are_checked_after_a_wait(reader):
         reader.values()
 
 
+@_on(_WAL)
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        ("ALTER TABLE outbox RENAME TO old; CREATE TABLE outbox (LIKE old)", "taken its name"),
+        (
+            "ALTER SCHEMA public RENAME TO old; CREATE SCHEMA public;"
+            " CREATE TABLE public.outbox (LIKE old.outbox)",
+            "taken its name",
+        ),
+        ("CREATE TABLE child () INHERITS (outbox)", "child table"),
+        ("CREATE UNLOGGED TABLE child () INHERITS (outbox)", "was not logged"),
+    ],
+    ids=["swap", "schema", "child", "unlogged"],
+)
+def test_a_change_by_which_rows_are_missed_ends_the_wait(reader, change, message):
+    waiting = reader.waiting()
+    reader.stage.sql(change)
+    waiting.result(60)
+    with pytest.raises(BridgeError, match=message):
+        reader.values()
+
+
 @_on(_BINLOG)
 def test_an_entry_that_is_unreadable_during_a_wait_stops_the_next_read(reader):
     waiting = reader.waiting()

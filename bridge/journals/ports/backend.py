@@ -42,13 +42,14 @@ class Target:
 
 @dataclass(frozen=True)
 class ReaderOptions:
-    """The arguments of `bridge.journals.registry.open_journal`."""
+    """The arguments of `bridge.journals.registry.open_journal`, and `relay.poll_interval_ms`."""
 
     limits: PageLimits
     shard: Shard = field(default_factory=lambda: Shard(0, 1))
     writes_checkpoint: bool = True
     heads: HeadsView = field(default_factory=NoHeads)
     only: Shard | None = None
+    poll_interval_s: float = 0.02
 
 
 @dataclass(frozen=True)

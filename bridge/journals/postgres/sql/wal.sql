@@ -60,12 +60,19 @@ SELECT count(*) > 0,
        (SELECT min(attname::text) FROM pg_catalog.pg_attribute
         WHERE attrelid = to_regclass({table_text}) AND attgenerated <> ''
           AND attname = ANY ({read_columns}::name[])),
-       coalesce(count(*) || ':' || sum(hashtextextended(c.oid || ':' || attached::text, 0)), ''),
-       -- The table's own catalog row changes with most commands; that of its type with few.
-       (SELECT ARRAY[concat_ws(':', t.oid, t.typowner, t.typacl), t.xmin::text]
-        FROM pg_catalog.pg_type AS t
-        WHERE t.oid = (SELECT reltype FROM pg_catalog.pg_class WHERE oid = to_regclass({table_text})))
-FROM tree, LATERAL (SELECT * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
+       {version}
+FROM {members}
+
+-- name: version
+-- Changes with each command that alters, renames, adds or removes one of the `members`.
+coalesce(sum(hashtextextended(concat_ws(':', c.oid, c.xmin, attached), 0))::text, '')
+
+-- name: members
+tree, LATERAL (SELECT xmin, * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
+
+-- name: version_of_tables
+{tree}
+SELECT {version} FROM {members}
 
 -- name: tables_and_slot
 -- Runs after each page. A second round trip would cost the server more than either part.
@@ -94,6 +101,32 @@ JOIN pg_catalog.pg_type AS t ON t.oid = c.reltype
 LEFT JOIN noted ON true
 WHERE c.relispartition AND c.relkind = 'r' AND attached IS NOT NULL
 ORDER BY 1
+
+-- name: name_version
+-- The catalog row of a table's row type changes only with its name, its owner or its privileges.
+SELECT concat_ws(':', t.oid, t.typowner, t.typacl), t.xmin::text
+FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_type AS t ON t.oid = c.reltype
+WHERE c.oid = to_regclass({table_text})
+
+-- name: storage_versions
+-- The tables that can be made unlogged, which those in a publication's list cannot. SET LOGGED
+-- gives a table a new TOAST table, in one transaction that changes no column. TRUNCATE, VACUUM FULL
+-- and CLUSTER keep the TOAST table, and pg_repack takes several transactions. Without a TOAST table
+-- only the new file shows.
+WITH RECURSIVE tree (oid) AS (
+  SELECT unnest({oids}::oid[] || to_regclass({table_text})::oid)
+  UNION ALL
+  SELECT inhrelid FROM pg_catalog.pg_inherits JOIN tree ON inhparent = tree.oid)
+SELECT c.oid::text, coalesce(nullif(c.reltoastrelid, 0), c.relfilenode)::text, c.oid::regclass::text,
+       c.relfilenode <> c.oid
+         AND NOT EXISTS (SELECT FROM pg_catalog.pg_attribute
+                         WHERE attrelid = c.oid AND xmin = coalesce(toast.xmin, c.xmin))
+         AND (c.reltoastrelid = 0 OR EXISTS (SELECT FROM pg_catalog.pg_attribute
+                                             WHERE attrelid = c.reltoastrelid AND xmin = toast.xmin))
+FROM tree JOIN pg_catalog.pg_class AS c USING (oid)
+LEFT JOIN pg_catalog.pg_depend AS toast
+  ON toast.classid = 'pg_catalog.pg_class'::regclass AND toast.objid = c.reltoastrelid
+WHERE c.relkind = 'r' AND (c.relispartition OR cardinality({oids}::oid[]) > 0)
 
 -- name: attached_with_rows
 -- Reads through the parent table, on which the role has SELECT; the bounds prune other partitions.

@@ -27,7 +27,7 @@ from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.checks import check_publisher, check_server
 from bridge.journals.postgres.wal.member_watch import accept_members
 from bridge.journals.postgres.wal.originals import count_deleted
-from bridge.journals.postgres.wal.publication_watch import tables_of, write_state
+from bridge.journals.postgres.wal.publication_watch import tables_of
 from bridge.journals.postgres.wal.rows import LoggedKey
 from bridge.journals.postgres.wal.slot import (
     WalNames,
@@ -36,6 +36,7 @@ from bridge.journals.postgres.wal.slot import (
     recorded,
     slot_name,
     slot_status,
+    write_state,
 )
 from bridge.journals.postgres.wal.slot_creation import (
     create_publication,

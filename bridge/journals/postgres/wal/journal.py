@@ -308,8 +308,11 @@ class WalJournal(PostgresReader):
     def _await_row(self, session: "_Session", limit_s: float, wakeup: int) -> None:
         if (at := session.at) is not None:
             session.at = None  # after a failure, the next read seeks
+            period_s = self._options.poll_interval_s
             with self._errors():
-                session.arrived = session.reader.await_row(limit_s, wakeup)
+                session.arrived = session.reader.await_row(
+                    limit_s, wakeup, session.has_changed, period_s
+                )
             session.at = at
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
@@ -354,6 +357,10 @@ class _Session:
     copy: SlotCopy | None = None
     watch: _Watch | None = None
     kept_alive: float = float("-inf")
+
+    def has_changed(self) -> bool:
+        """Ask whether a single table has changed. A pattern's rows come with their table's name."""
+        return isinstance(self.watch, TableWatch) and self.watch.has_changed()
 
     @property
     def last_number(self) -> int:

@@ -17,8 +17,8 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of, tables_like
 from bridge.journals.postgres.setup.required_columns import wrong_columns
-from bridge.journals.postgres.wal.publication_watch import write_state
-from bridge.journals.postgres.wal.slot import WalNames, read_state
+from bridge.journals.postgres.wal.slot import WalNames, commit_state, read_state, write_state
+from bridge.journals.postgres.wal.undone_changes import report_undone_changes
 from bridge.logs import get_logger
 
 __all__ = ["MemberWatch", "accept_members", "check_members", "check_renamed", "warn_of_renamed"]
@@ -50,16 +50,16 @@ class MemberWatch:
         renamed = [str(one) for one in members if one.oid in known["others"]]
         for name in renamed:
             warn_of_renamed(self._table, name)
-        with self._conn.transaction():
-            self._conn.execute("SET LOCAL synchronous_commit = local")  # do not wait for standbys
-            _record(self._conn, self._names, others, [*known["renamed"], *renamed])
-            if renamed:
-                write_state(self._conn, self._names, RENAMED_KEY, str(time.time_ns() // 1_000_000))
+        state = {_KEY: _entry(others, [*known["renamed"], *renamed])}
+        if renamed:
+            state[RENAMED_KEY] = str(time.time_ns() // 1_000_000)
+        commit_state(self._conn, self._names, state)
+        report_undone_changes(self._conn, self._names, members)
 
 
 def accept_members(conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
     """Record the present members as complete."""
-    _record(conn, names, _survey(conn, table)[1], [])
+    write_state(conn, names, _KEY, _entry(_survey(conn, table)[1], []))
 
 
 def warn_of_renamed(table: JournalTable, name: str) -> None:
@@ -109,5 +109,5 @@ def _recorded(conn: Connection[Any], names: WalNames) -> dict[str, Any]:
     return json.loads(text) if text else {"others": [], "renamed": []}
 
 
-def _record(conn: Connection[Any], names: WalNames, others: list[int], renamed: list[str]) -> None:
-    write_state(conn, names, _KEY, json.dumps({"others": others, "renamed": renamed}))
+def _entry(others: list[int], renamed: list[str]) -> str:
+    return json.dumps({"others": others, "renamed": renamed})

@@ -7,9 +7,10 @@ from psycopg import Connection, sql
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.slot import SlotStatus, WalNames
+from bridge.journals.postgres.wal.slot import SlotStatus, WalNames, commit_state
+from bridge.journals.postgres.wal.undone_changes import report_undone_changes
 
-__all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of", "write_state"]
+__all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of"]
 
 
 class Tables(NamedTuple):
@@ -19,9 +20,7 @@ class Tables(NamedTuple):
         unlogged: a member whose rows are not in the log.
         unpublished: a child table, other than a partition, that the publication lacks.
         generated: a column that the layout reads and the log lacks.
-        version: changes whenever a partition is attached or detached.
-        row_type: the identity, owner and privileges of the table's row type, and the version of its
-            catalog row. Only a rename changes the second without the first.
+        version: changes whenever one of them is altered, renamed, attached or detached.
     """
 
     exists: bool
@@ -29,7 +28,6 @@ class Tables(NamedTuple):
     unpublished: str | None
     generated: str | None
     version: str
-    row_type: list[str] | None
 
     def problem(self, display_name: str) -> Finding | None:
         """Return why the WAL cannot deliver all events of these tables; None if it can."""
@@ -51,11 +49,6 @@ class Tables(NamedTuple):
 def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
     """Read the catalog; this takes no lock on the tables."""
     return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
-
-
-def write_state(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
-    """Store a value of the journal's reader in `bridge_state`."""
-    conn.execute(names.statement("note", key=sql.Literal(key), value=sql.Literal(value)).encode())
 
 
 def partitions_entry(conn: Connection[Any], names: WalNames) -> str:
@@ -82,7 +75,6 @@ class TableWatch:
         self._display_name = table.display_name
         self._names = names
         self._checked: str | None = None
-        self._row_type: list[str] | None = None
         parts = {name: sql.SQL(names.statement(name)) for name in ("tables", "look")}
         self._statement = names.statement("tables_and_slot", **parts).encode()
 
@@ -90,14 +82,13 @@ class TableWatch:
         """Check the tables' current state; return the slot's too, unless this has changed it.
 
         Raises:
-            SetupError: the table is gone or has been away, or a column that is read is generated.
+            SetupError: the table is gone, or a column that is read is generated.
         """
         [row] = self._conn.execute(self._statement, prepare=True)
         tables = Tables(*row[: len(Tables._fields)])
         if not tables.exists:
             what = f"table {self._display_name} does not exist"
             raise SetupError(what, "rename it back", code="journal-unfit")
-        self._require_not_renamed(tables.row_type)
         if tables.generated:
             refuse([tables.problem(self._display_name)])
         if tables.unlogged:
@@ -108,21 +99,16 @@ class TableWatch:
             self._note("lost", f"its child table {tables.unpublished} is not in its publication")
         elif tables.version != self._checked:
             self._check_partitions()
+            report_undone_changes(self._conn, self._names)
             self._checked = tables.version
         else:
             return SlotStatus(*row[len(tables) :])
         return None
 
-    def _require_not_renamed(self, now: list[str] | None) -> None:
-        """Notice a swap that was undone since the last check, as during a wait for the log."""
-        then, self._row_type = self._row_type, now
-        if then and now and then[0] == now[0] and then != now:
-            raise SetupError(
-                f"table {self._display_name} was renamed, and renamed back: rows of another table "
-                "that had its name meanwhile are not published",
-                "if there are such rows, insert them into this table; then restart the relay",
-                code="journal-unfit",
-            )
+    def has_changed(self) -> bool:
+        """Ask cheaply whether the tables differ from those of the last `check`."""
+        statement = self._names.statement("version_of_tables").encode()
+        return self._conn.execute(statement, prepare=True).fetchone() != (self._checked,)
 
     def _check_partitions(self) -> None:
         """Rows that a table held when it was attached were never inserted into the journal."""
@@ -143,6 +129,4 @@ class TableWatch:
         self._note("partitions", _entries(partitions))
 
     def _note(self, key: str, value: str) -> None:
-        with self._conn.transaction():
-            self._conn.execute("SET LOCAL synchronous_commit = local")  # do not wait for standbys
-            write_state(self._conn, self._names, key, value)
+        commit_state(self._conn, self._names, {key: value})

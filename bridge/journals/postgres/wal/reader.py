@@ -139,14 +139,25 @@ class WalReader:
         end = WalPosition(*self._end)
         return WalPage(found, end, reached=end.lsn >= until)
 
-    def await_row(self, limit_s: float, wakeup: int) -> int | None:
-        """Wait for a row as `Page.wait` does, and return the LSN for `read` that includes it."""
-        stream, deadline = self._stream, time.monotonic() + limit_s
+    def await_row(
+        self, limit_s: float, wakeup: int, has_changed: Callable[[], bool], period_s: float
+    ) -> int | None:
+        """Wait for a row as `Page.wait` does, and return the LSN for `read` that includes it.
+
+        Args:
+            has_changed: ends the wait. The log omits a change of the tables, but its end moves.
+                So this is asked after other transactions, at most once in `period_s`.
+        """
+        stream, asked_end, asked_at = self._stream, self._end, time.monotonic()
+        deadline = asked_at + limit_s
         while stream is not None and not self._buffer:
-            left_s = deadline - time.monotonic()
+            due = deadline if self._end == asked_end else min(deadline, asked_at + period_s)
+            left_s = due - time.monotonic()
             if left_s <= 0 or (message := stream.next(left_s, wakeup)) is None:
-                return None
-            if type(message) is Insert:
+                asked_end, asked_at = self._end, time.monotonic()
+                if not due <= asked_at < deadline or has_changed():
+                    return None
+            elif type(message) is Insert:
                 self._add(message)
             else:
                 self._take(stream, message)

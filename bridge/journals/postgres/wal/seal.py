@@ -26,7 +26,6 @@ from bridge.journals.postgres.setup.install_step import transaction
 from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.wal.lockout import Lockout
-from bridge.journals.postgres.wal.publication_watch import write_state
 from bridge.journals.postgres.wal.slot import (
     SEALED_KEY,
     WalNames,
@@ -34,6 +33,7 @@ from bridge.journals.postgres.wal.slot import (
     read_state,
     require_slot,
     slot_status,
+    write_state,
 )
 from bridge.journals.postgres.wal.slot_creation import drop_slot
 from bridge.journals.shared.factories import SqlTarget

@@ -5,6 +5,7 @@ It retains the WAL for all readers of one app's journal. Readers stream from tem
 
 import hashlib
 import json
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from typing import Any
@@ -28,6 +29,7 @@ __all__ = [
     "Slot",
     "SlotStatus",
     "WalNames",
+    "commit_state",
     "damage",
     "keep_alive",
     "numbering_of",
@@ -40,6 +42,7 @@ __all__ = [
     "require_undamaged",
     "slot_name",
     "slot_status",
+    "write_state",
 ]
 
 _FILE = "wal"
@@ -148,7 +151,8 @@ class WalNames:
         if table.numbers_events:
             self._values["stored"] = stored_source(table, "xmin", "cmin")
             self._values["age"] = row_age(table)
-        self._values["tree"] = sql.SQL(compose(_FILE, "tree", **self._values))
+        for part in ("tree", "members", "version"):
+            self._values[part] = sql.SQL(compose(_FILE, part, **self._values))
         self._composed: dict[str, str] = {}
 
     def statement(self, name: str, **more: sql.Composable) -> str:
@@ -203,6 +207,19 @@ def read_state(conn: Connection[Any], names: WalNames, key: str) -> str | None:
     """Return a value of the journal's reader in `bridge_state`."""
     row = conn.execute(names.statement("noted", key=sql.Literal(key)).encode()).fetchone()
     return None if row is None else str(row[0])
+
+
+def write_state(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
+    """Store a value of the journal's reader in `bridge_state`."""
+    conn.execute(names.statement("note", key=sql.Literal(key), value=sql.Literal(value)).encode())
+
+
+def commit_state(conn: Connection[Any], names: WalNames, values: Mapping[str, str]) -> None:
+    """Store values in a transaction of their own, which does not wait for standbys."""
+    with conn.transaction():
+        conn.execute("SET LOCAL synchronous_commit = local")
+        for key, value in values.items():
+            write_state(conn, names, key, value)
 
 
 def numbering_of(conn: Connection[Any], names: WalNames) -> Numbering | None:

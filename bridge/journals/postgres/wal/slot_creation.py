@@ -19,8 +19,16 @@ from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.wal.lockout import lockout_statement
-from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
-from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, read_state, slot_status
+from bridge.journals.postgres.wal.publication_watch import partitions_entry
+from bridge.journals.postgres.wal.slot import (
+    Slot,
+    WalNames,
+    numbering_of,
+    read_state,
+    slot_status,
+    write_state,
+)
+from bridge.journals.postgres.wal.undone_changes import VERSIONS_KEY, versions_entry
 from bridge.journals.postgres.wal.unlisted_tables import record_unlisted
 from bridge.journals.shared.aged_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
@@ -92,6 +100,7 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
     """
     drop_slot(conn, names)
     partitions = partitions_entry(conn, names)  # the slot's snapshot sees at least their rows
+    versions = versions_entry(conn, names)
     with closing(connect(url, "bridge install", replication=True)) as walsender:
         walsender.execute(f"SET lock_timeout = '{OPEN_TRANSACTION_TIMEOUT_S}s'")
         try:
@@ -119,6 +128,7 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
                 if numbering is not None:
                     write_state(conn, names, NUMBERING_KEY, numbering.text)
                 write_state(conn, names, "partitions", partitions)
+                write_state(conn, names, VERSIONS_KEY, versions)
                 conn.execute(names.statement("forget_lost").encode())
         except BaseException:
             conn.rollback()

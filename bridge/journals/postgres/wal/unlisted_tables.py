@@ -13,8 +13,7 @@ from psycopg import Connection, sql
 from bridge.journals.ports.findings import Finding, warning
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of
-from bridge.journals.postgres.wal.publication_watch import write_state
-from bridge.journals.postgres.wal.slot import WalNames, read_state
+from bridge.journals.postgres.wal.slot import WalNames, read_state, write_state
 
 __all__ = ["check_unlisted", "for_backfill", "record_unlisted", "unlisted_rows"]
 

@@ -18,6 +18,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.layouts import Layout, TagColumn
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject
+from tests.logs.capture import capture_logs
 from tests.services import PostgresServer
 
 LAYOUT = Layout("ev", ("id",), "nr", "body", TagColumn("tag", "value"), timestamp="at")
@@ -108,13 +109,18 @@ def test_ordinary_migrations_stop_nothing(create: Create) -> None:
         "REVOKE USAGE ON TYPE ev FROM PUBLIC",
         "CREATE TABLE _ev ()",  # renames the array type of ev
         "VACUUM FULL ev, pg_inherits, pg_publication, pg_publication_rel, pg_type",
+        "TRUNCATE ev_p",
+        "CLUSTER ev_p USING ev_p_nr_idx",
+        "ALTER TABLE ev ADD drawn float8 DEFAULT random()",
     )
     seen = []
-    for nr, migration in enumerate(migrations):
-        events.add(nr)
-        events.run(migration)
-        seen += running.poll()
-    stopped.restart()
+    with capture_logs() as logs:
+        for nr, migration in enumerate(migrations):
+            events.add(nr)
+            events.run(migration)
+            seen += running.poll()
+        stopped.restart()
+    assert _undone(logs) == []
     assert contents(seen) == contents(stopped.poll()) == expected(*range(len(migrations)))
 
 
@@ -347,27 +353,65 @@ def test_hidden_rows_stop_the_relay_until_init(create: Create, kind: str) -> Non
     events.assert_init_recovers()
 
 
-@pytest.mark.parametrize(
-    ("away", "back"),
-    [
-        ("ALTER TABLE ev RENAME TO old", "ALTER TABLE old RENAME TO ev"),
-        ("CREATE SCHEMA s; ALTER TABLE ev SET SCHEMA s", "ALTER TABLE s.ev SET SCHEMA public"),
-    ],
-    ids=["name", "schema"],
-)
-def test_a_swap_that_is_undone_between_two_reads_stops_the_relay(create, away, back):
-    events = create(TABLE)
-    events.add(1)
+_WRITE = "INSERT INTO ev (id, nr, body, tag, at) VALUES ('p', 2, '2', 'a', 'epoch')"
+_SWAP = f"ALTER TABLE copy RENAME TO ev; {_WRITE}; ALTER TABLE ev RENAME TO copy"
+_UNLOGGED = f"ALTER TABLE ev_p SET UNLOGGED; {_WRITE}; ALTER TABLE ev_p SET LOGGED"
+UNDONE = {
+    "name": (TABLE, f"ALTER TABLE ev RENAME TO old; {_SWAP}; ALTER TABLE old RENAME TO ev", "ev"),
+    "schema": (
+        f"{TABLE}; CREATE SCHEMA s",
+        f"ALTER TABLE ev SET SCHEMA s; {_SWAP}; ALTER TABLE s.ev SET SCHEMA public",
+        "ev",
+    ),
+    "unlogged": (PARTITIONED, f"{_UNLOGGED}; TRUNCATE ev_p; GRANT ALL ON ev_p TO PUBLIC", "ev_p"),
+    "unlogged, no TOAST": (PARTITIONED.replace(" text", " varchar(9)"), _UNLOGGED, "ev_p"),
+    "created unlogged": (
+        PARTITIONED,
+        "CREATE UNLOGGED TABLE ev_q PARTITION OF ev FOR VALUES IN ('q');"
+        f" INSERT INTO ev {ROW}; ALTER TABLE ev_q SET LOGGED",
+        "ev_q",
+    ),
+}
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["running", "stopped"])
+@pytest.mark.parametrize("kind", UNDONE)
+def test_a_change_that_is_undone_before_a_check_is_reported_once(create, kind, restarts):
+    ddl, change, table = UNDONE[kind]
+    events = create(f"{ddl}; CREATE TABLE copy (LIKE ev)")
     reading = Reading(events)
     reading.poll()
-    events.run(f"CREATE TABLE copy (LIKE ev); {away}; ALTER TABLE copy RENAME TO ev")
-    events.add(2)
-    events.run(f"ALTER TABLE ev RENAME TO copy; {back}")
-    with pytest.raises(SetupError, match="renamed back"):
-        reading.poll()
-    events.run("INSERT INTO ev TABLE copy")
-    reading.restart()
-    assert contents(reading.poll()) == expected(2)
+    for statement in change.split("; "):
+        events.run(statement)
+    with capture_logs() as logs:
+        if restarts:
+            events.installer().install(None)
+            reading.restart()
+        events.add(3)
+        assert contents(reading.poll()) == expected(3)
+        reading.restart()
+    assert [name.removeprefix("public.") for name in _undone(logs)] == [table]
+    assert events.run(f"SELECT 1 FROM {_state_table(events)} WHERE key = 'table_change_undone'")
+
+
+def test_a_slot_without_recorded_versions_reports_no_earlier_change(create):
+    events = create(f"{PARTITIONED}; ALTER TABLE ev_p SET UNLOGGED; ALTER TABLE ev_p SET LOGGED")
+    events.run(f"DELETE FROM {_state_table(events)} WHERE key = 'table_versions'")
+    with capture_logs() as logs:
+        reading = Reading(events)
+        assert _undone(logs) == []
+        events.run(_UNLOGGED)
+        reading.restart()
+    assert _undone(logs) == ["ev_p"]
+
+
+def _undone(logs):
+    return [one["table"] for one in logs if one["event"] == "table_change_undone"]
+
+
+def _state_table(events):
+    [(name,)] = events.run("SELECT oid::regclass FROM pg_class WHERE relname = 'bridge_state'")
+    return name
 
 
 def test_a_partition_that_is_written_after_it_is_attached_stops_nothing(create: Create) -> None:
