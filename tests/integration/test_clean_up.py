@@ -12,6 +12,7 @@ from bridge.relay.process import table_cleaner
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.process.table_cleaner import TableCleaner
 from bridge.relay.shard.runtime import ThreadRuntime
+from tests.integration.log_bypass import bypass_the_log, prepare_bypass
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.logs.capture import capture_logs
 
@@ -93,16 +94,6 @@ def test_a_row_that_the_trigger_has_not_copied_stays(outbox):
     assert outbox.keys_in_table() == ["changed"]
 
 
-def _bypass_the_log(outbox, key):
-    insert = f"INSERT INTO {{}} (topic, message_key, body) VALUES ('{outbox.topic}', '{key}', '')"
-    if outbox.is_postgres:
-        outbox.sql("ALTER TABLE part SET UNLOGGED")
-        outbox.sql(insert.format("part"))
-        outbox.sql("ALTER TABLE part SET LOGGED")
-    else:
-        outbox.sql("SET sql_log_bin = 0", insert.format("outbox"))
-
-
 def _before(outbox):
     """Return the name of `bridge_before`, and that of its column for a receipt's hour."""
     if not outbox.is_postgres:
@@ -112,16 +103,11 @@ def _before(outbox):
 
 
 def test_a_row_that_has_bypassed_the_log_stays_and_is_reported(outbox, monkeypatch):
-    if outbox.is_postgres:
-        outbox.sql(
-            "ALTER TABLE outbox RENAME TO part",
-            "CREATE TABLE outbox (LIKE part INCLUDING ALL) PARTITION BY RANGE (id)",
-            "ALTER TABLE outbox ATTACH PARTITION part DEFAULT",
-        )
+    prepare_bypass(outbox)
     outbox.add("backfill")
     outbox.configure_for(log=True, delete_after_ms=0)
     outbox.bridge.call("init")
-    _bypass_the_log(outbox, "bypassed")
+    bypass_the_log(outbox, "bypassed")
     outbox.add("logged", "changed", "deleted by its writer")
     outbox.sql("UPDATE outbox SET body = 'later' WHERE message_key = 'changed'")
     outbox.sql("DELETE FROM outbox WHERE message_key = 'deleted by its writer'")

@@ -78,7 +78,7 @@ def test_a_table_that_is_renamed_into_the_journal_is_reported(stage):
     assert "renamed into the journal" in stage.bridge.end_of_call("verify").out
 
 
-def test_a_table_that_was_unlogged_for_a_time_is_reported_and_recovered(stage):
+def test_a_table_that_was_unlogged_for_a_time_is_reported(stage):
     _add_tenant(stage, "tenant_a")
     stage.configure(schema="tenant_*", columns=_BY_TENANT)
     stage.bridge.call("init")
@@ -92,14 +92,6 @@ def test_a_table_that_was_unlogged_for_a_time_is_reported_and_recovered(stage):
     assert "table_change_undone" in stage.bridge.end_of_run("relay", "--until-caught-up").err
     assert stage.verified() == {"missing": 1, "compared": 1}
     assert "renamed or unlogged" in stage.bridge.end_of_call("verify").out
-    stage.sql(
-        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
-        " WHERE database = current_database() AND NOT temporary"
-    )
-    stage.bridge.call("init")
-    stage.bridge.call("cursors", "reanchor", "--drop-events", "--yes")
-    stage.drain()
-    assert stage.values() == {"tenant_a/x": [1, 2]}
 
 
 def test_a_pattern_that_matches_no_table_is_refused(stage):

@@ -27,8 +27,7 @@ _RENAMED = (
 )
 _REWRITTEN = (
     "it was rewritten as by ALTER TABLE SET LOGGED: if it was unlogged, `bridge verify` lists the "
-    "rows that were missed. To publish them, drop the replication slot, and run `bridge init` and "
-    "`bridge cursors reanchor --drop-events`"
+    "rows that were missed, and says how to publish them"
 )
 
 _log = get_logger("bridge.journals")
