@@ -2,10 +2,12 @@
 
 import json
 
+import click
 import pytest
 
 from bridge import __version__
 from bridge.cli.entry_point import run
+from bridge.cli.group import bridge
 from bridge.config import load_config
 from tests.config.build import SOUND, load_text
 
@@ -110,6 +112,21 @@ def test_log_level(tmp_path, monkeypatch, capsys, level, options, debug):
     errors = capsys.readouterr().err
     assert "there is no journal" in errors
     assert ("Traceback" in errors) is debug
+
+
+def _variables(command):
+    own = {option.envvar for option in command.params if option.envvar}
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            own |= _variables(command.get_command(context, name))
+    return own
+
+
+def test_the_variable_of_one_command_breaks_no_other(tmp_path):
+    variables = _variables(bridge)
+    assert "BRIDGE_DEMO_JOURNAL" in variables
+    assert load_text(tmp_path, SOUND, dict.fromkeys(variables, "x")).app == "shop"
 
 
 def test_version_option(capsys):
