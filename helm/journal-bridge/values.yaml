@@ -34,6 +34,7 @@ global: {}
 
 # ---- Pod settings. They apply to all pods. `relay`, `init`, `test`, `maintenance` and each projection
 # ---- can set them again: mappings are merged, lists marked "appended" grow, anything else is replaced.
+# ---- null removes a setting, or a key in it, but for image and logLevel.
 
 image:
   # Build it with `make image` and push it to your registry.
@@ -128,7 +129,7 @@ projections: {}
 #  order-totals:
 #    target: totals:order_totals
 #    image: {repository: registry.example.com/shop-projections, tag: "1.4"}
-#    replicas: 1
+#    replicas: 1  # null leaves it to an autoscaler
 
 # One Job per journal that runs `journal-bridge init` before each install and upgrade.
 init:

@@ -120,6 +120,40 @@ def test_config_is_required():
         template(None)
 
 
+@pytest.mark.parametrize("helm", HELM)
+def test_null_removes_a_setting_for_one_workload(helm):
+    own = {
+        "resources": {"limits": {"memory": None}, "requests": None},
+        "nodeSelector": {"pool": None},
+        "priorityClassName": None,
+        "secretMounts": None,
+    }
+    values = {
+        "resources": {"limits": {"cpu": "2", "ephemeral-storage": None}},
+        "nodeSelector": {"pool": "a", "disk": "ssd"},
+        "priorityClassName": "high",
+        "secretMounts": ["db"],
+        "relay": own,
+        "projections": {"totals": PROJECTION},
+    }
+    release = Release(values=values, helm=helm)
+    relay, other = (release.pod("Deployment", name) for name in ("relay-orders", "totals"))
+    assert container(relay)["resources"] == {"limits": {"cpu": "2"}}
+    assert relay["spec"]["nodeSelector"] == {"disk": "ssd"}
+    assert "priorityClassName" not in relay["spec"]
+    assert [volume["name"] for volume in relay["spec"]["volumes"]] == ["config", "tmp"]
+    assert container(other)["resources"]["limits"].keys() == {"cpu", "memory"}
+    assert other["spec"]["nodeSelector"] == values["nodeSelector"]
+
+
+@pytest.mark.parametrize("helm", HELM)
+def test_null_leaves_the_replicas_to_an_autoscaler(helm):
+    projections = {"scaled": PROJECTION | {"replicas": None}, "fixed": PROJECTION}
+    release = Release(values={"projections": projections}, helm=helm)
+    assert "replicas" not in release.one("Deployment", "scaled")["spec"]
+    assert release.one("Deployment", "fixed")["spec"]["replicas"] == 1
+
+
 def test_replicas_cover_the_shards_and_a_standby(full):
     assert full.one("Deployment", "relay-billing-eu")["spec"]["replicas"] == 3
     stopped = Release(values={"relay": {"replicas": 0}})

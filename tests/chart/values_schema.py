@@ -38,6 +38,16 @@ def one_of(*values):
     return {"enum": list(values)}
 
 
+def or_null(schema):
+    """Allow null for the value and for each of its keys."""
+    allowed = schema | {"type": [schema["type"], "null"]}
+    if isinstance(others := schema.get("additionalProperties"), dict):
+        allowed["additionalProperties"] = or_null(others)
+    if "properties" in schema:
+        allowed["properties"] = {key: or_null(one) for key, one in schema["properties"].items()}
+    return allowed
+
+
 IMAGE = section(
     repository=NAME,
     tag=STRING,
@@ -79,6 +89,9 @@ POD_SETTINGS = {
     "startupProbe": PROBE,
     "livenessProbe": PROBE,
     "readinessProbe": PROBE,
+}
+POD_SETTINGS |= {
+    key: or_null(schema) for key, schema in POD_SETTINGS.items() if key not in ("image", "logLevel")
 }
 POD = {key: {"$ref": f"#/definitions/{key}"} for key in POD_SETTINGS}
 APPENDED = "secretMounts env envFrom extraVolumes extraVolumeMounts sidecars initContainers"
@@ -133,12 +146,12 @@ def values_schema():
         **POD,
         **DEPLOYMENT,
         journals=by_name(section(**{key: POD[key] for key in APPENDED.split()})),
-        relay=section(replicas=integer(0), **POD, **DEPLOYMENT),
+        relay=section(replicas=or_null(integer(0)), **POD, **DEPLOYMENT),
         projections=by_name(
             section(
                 ["target", "image"],
                 target={"type": "string", "pattern": "^[^:]+:[^:]+$"},
-                replicas=integer(0),
+                replicas=or_null(integer(0)),
                 **POD | {"image": OWN_IMAGE},
                 **DEPLOYMENT,
             )

@@ -13,9 +13,25 @@ The templates here take a workload, a dict of:
 {{- toYaml (merge $labels (dict "app.kubernetes.io/component" .component) .selector) }}
 {{- end }}
 
+{{/* Merge the second mapping into the first, at each depth; null removes a key. Takes (list BASE OWN). */}}
+{{- define "journal-bridge.override" -}}
+{{- $base := first . }}
+{{- range $key, $value := last . }}
+{{- if kindIs "invalid" $value }}
+{{- $_ := unset $base $key }}
+{{- else if kindIs "map" $value }}
+{{- if not (kindIs "map" (get $base $key)) }}{{ $_ := set $base $key dict }}{{ end }}
+{{- include "journal-bridge.override" (list (get $base $key) $value) }}
+{{- else }}
+{{- $_ := set $base $key $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The shared pod settings with those of the workload's journal and its own, as JSON. */}}
 {{- define "journal-bridge.podSettings" -}}
-{{- $settings := omit .root.Values "config" "schemas" "extraObjects" | deepCopy }}
+{{- $settings := dict }}
+{{- include "journal-bridge.override" (list $settings (omit .root.Values "config" "schemas" "extraObjects" | deepCopy)) }}
 {{- $appended := list "secretMounts" "env" "envFrom" "extraVolumes" "extraVolumeMounts" "sidecars" "initContainers" }}
 {{- range $own := prepend .values (get (.root.Values.journals | default dict) (.journal | default "")) | compact | deepCopy }}
 {{- /* The shared tag and digest belong to the shared repository, the digest to the shared tag. */}}
@@ -23,15 +39,12 @@ The templates here take a workload, a dict of:
 {{- if .repository }}{{ $_ := unset $settings.image "tag" }}{{ end }}
 {{- if or .repository .tag }}{{ $_ := unset $settings.image "digest" }}{{ end }}
 {{- end }}
-{{- range $key, $value := $own }}
-{{- $shared := get $settings $key }}
-{{- if has $key $appended }}
-{{- $value = concat ($shared | default list) $value }}
-{{- else if and (kindIs "map" $value) (kindIs "map" $shared) }}
-{{- $value = mergeOverwrite $shared $value }}
+{{- range $key := $appended }}
+{{- if kindIs "slice" (get $own $key) }}
+{{- $_ := set $own $key (concat (get $settings $key | default list) (get $own $key)) }}
 {{- end }}
-{{- $_ := set $settings $key $value }}
 {{- end }}
+{{- include "journal-bridge.override" (list $settings $own) }}
 {{- end }}
 {{- toJson $settings }}
 {{- end }}
@@ -288,7 +301,11 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  replicas: {{ dig "replicas" .replicas $settings | int }}
+  {{- /* With null an autoscaler owns the number, and an upgrade must not reset it. */}}
+  {{- $replicas := dig "replicas" .replicas (last .values | default dict) }}
+  {{- if not (kindIs "invalid" $replicas) }}
+  replicas: {{ int $replicas }}
+  {{- end }}
   # An old pod stops only after its replacement has stayed ready.
   minReadySeconds: 5
   strategy:
