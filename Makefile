@@ -121,7 +121,7 @@ test-stores: setup
 	$(EVERYDAY) -m 'stores and not slow'
 
 test-full: prepared
-	$(PYTEST)
+	$(PYTEST) $(TESTS)
 
 # Changes the primary under load, with real Patroni and with MySQL replicas; prints the longest pauses.
 test-failover: setup
@@ -170,3 +170,4 @@ benchmark: setup
 	$(BIN)/python -m benchmarks --chart docs/benchmark.svg
 
 include helm.mk
+include release.mk

@@ -4,12 +4,17 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
+    inputs:
+      command:
+        description: What to run in the container, instead of `.ci/run`
+        type: string
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.ref }}-${{ inputs.command }}
   cancel-in-progress: true
 
 jobs:
@@ -37,4 +42,6 @@ jobs:
         run: |
           curl -fsSL https://micro.mamba.pm/api/micromamba/linux-64/latest -o /tmp/micromamba.tar.bz2
           tar -xjf /tmp/micromamba.tar.bz2 -C /usr/local bin/micromamba
-      - run: .ci/run
+      - run: sh -c "$COMMAND"
+        env:
+          COMMAND: ${{ inputs.command || '.ci/run' }}

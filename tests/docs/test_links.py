@@ -52,7 +52,7 @@ def test_commands_and_options_exist(page: Path) -> None:
 def test_pages_named_outside_the_manual_exist() -> None:
     folders = ("bridge", "benchmarks", "examples", "helm", "tests")
     files = [path for name in folders for path in (_ROOT / name).rglob("*") if path.suffix in _TEXT]
-    files += [_ROOT / "Makefile", _ROOT / "helm.mk"]
+    files += [_ROOT / "Makefile", *_ROOT.glob("*.mk")]
     links = " ".join(
         f"[{_name(path)}]({link})"
         for path in files

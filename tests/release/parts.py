@@ -1,0 +1,34 @@
+"""The suites that a release must pass, in parts of at most 30 minutes on two cores."""
+
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+
+_FULL_PARTS = 12
+_SEED_PARTS = 4
+_SEEDS = 10_000
+OWN_TARGETS = ("chart", "cluster", "consumers", "failover", "monitoring", "versions")
+"""Folders of `tests` that are left to their own parts."""
+
+
+def parts():
+    """Return the arguments of `make` for each part, by name."""
+    found = (path.relative_to(ROOT) for path in (ROOT / "tests").rglob("test_*.py"))
+    files = sorted(str(path) for path in found if path.parts[1] not in OWN_TARGETS)
+    seeds = _SEEDS // _SEED_PARTS
+    return {
+        **{
+            f"full-{n + 1}": ["test-full", f"TESTS={' '.join(files[n::_FULL_PARTS])}"]
+            for n in range(_FULL_PARTS)
+        },
+        **{
+            name: [f"test-{name}"]
+            for name in ("chart", "versions", "consumers", "mysqlclient", "failover", "cluster")
+        },
+        "chaos": ["chaos"],
+        "soak": ["soak", "MINUTES=25"],
+        **{
+            f"seeds-{n + 1}": ["simulate", f"FIRST={n * seeds}", f"SEEDS={seeds}"]
+            for n in range(_SEED_PARTS)
+        },
+    }
