@@ -7,36 +7,12 @@
 import dataclasses
 import importlib
 import inspect
-import pkgutil
+import re
+from pathlib import Path
 
-PUBLIC = [
-    "bridge.alembic",
-    "bridge.cli",
-    "bridge.config",
-    "bridge.django",
-    "bridge.django.testing",
-    "bridge.errors",
-    "bridge.projections",
-    "bridge.testing",
-    "bridge.writer",
-    "bridge.journals.memory",
-    "bridge.journals.memory_database",
-    "bridge.journals.memory_gaps",
-    "bridge.journals.memory_identity",
-    "bridge.journals.memory_store",
-    "bridge.journals.memory_wal",
-    "bridge.kafka.memory",
-    "bridge.kafka.memory_broker",
-    "bridge.kafka.memory_tails",
-    "bridge.core.cursor",
-    "bridge.core.paging",
-    "bridge.core.positions",
-    "bridge.core.rows",
-    "bridge.core.snapshot",
-    "bridge.journals.base",
-    "bridge.readmodels.memory",
-    "bridge.readmodels.sql",
-]
+_PAGE = Path(__file__).parents[2] / "docs" / "reference" / "python.md"
+_FIRST_CELLS = re.findall(r"^\| (`.*?) \|", _PAGE.read_text(encoding="utf-8"), re.MULTILINE)
+PUBLIC = [name.strip("`") for cell in _FIRST_CELLS for name in cell.split(", ")]
 
 
 def _parameters(function):
@@ -69,8 +45,7 @@ def describe(module, name):
 
 
 if __name__ == "__main__":
-    writer = importlib.import_module("bridge.writer").__path__
-    for module in [*PUBLIC, *(one.name for one in pkgutil.iter_modules(writer, "bridge.writer."))]:
+    for module in PUBLIC:
         for name in importlib.import_module(module).__all__:
             for dotted, parameters in describe(module, name).items():
                 print(module, dotted, *parameters)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.upgrade.public_api import describe
+from tests.upgrade.public_api import PUBLIC, describe
 
 _RELEASED = defaultdict(dict)
 for _line in Path(__file__).with_name("public_api.txt").read_text().splitlines():
@@ -22,6 +22,11 @@ def test_released_names_and_parameters_exist(module):
         if current is None or [one for one in current if one in released] != released:
             missing.append((name, released, current))
     assert missing == []
+
+
+def test_the_manual_lists_each_released_module_and_only_modules_with_public_names():
+    assert _RELEASED.keys() <= set(PUBLIC)
+    assert [name for name in PUBLIC if not importlib.import_module(name).__all__] == []
 
 
 def test_an_old_module_name_gives_the_same_classes():
