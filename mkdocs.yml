@@ -55,6 +55,9 @@ nav:
   - Overview: index.md
   - First steps:
       - getting-started.md
+      - trigger-or-log.md
+      - guarantees-in-brief.md
+      - production-checklist.md
       - demo.md
       - glossary.md
   - Concepts:
@@ -110,6 +113,7 @@ nav:
       - reference/logs.md
       - reference/json-output.md
       - reference/tables.md
+      - reference/python.md
   - Python API:
       - api/bridge.writer.md
       - api/bridge.projections.md
@@ -124,4 +128,5 @@ nav:
       - development/testing.md
       - development/simulation.md
       - development/benchmarks.md
+      - development/releasing.md
       - repository/CHANGELOG.md

@@ -3,16 +3,21 @@
 tests/cluster runs the README's Helm block.
 """
 
+import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
+import psycopg
 import pytest
 
-from tests.docs.pages import code_blocks
+from bridge.config import load_config
+from bridge.journals.registry import open_installer, open_journal
+from tests.docs.pages import code_blocks, sections
 
 _ROOT = Path(__file__).parents[2]
 _README = (_ROOT / "README.md").read_text(encoding="utf-8")
@@ -55,8 +60,8 @@ def checkout(tmp_path):
     """A copy of the files that an installation needs, without an environment."""
     for name in ("bridge", "schemas"):
         shutil.copytree(_ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
-    files = ("Makefile", "helm.mk", "pyproject.toml", "constraints.txt", "README.md", "LICENSE")
-    for name in files:
+    makefiles = ("Makefile", "helm.mk", "release.mk")
+    for name in (*makefiles, "pyproject.toml", "constraints.txt", "README.md", "LICENSE"):
         shutil.copy(_ROOT / name, tmp_path)
     return tmp_path
 
@@ -70,6 +75,26 @@ def test_getting_started_ends_with_the_printed_read_model(database_url, kafka, a
     _, script = _guide(database_url, kafka, app)
     (expected,) = code_blocks(_GUIDE, "text")
     assert _run(script, tmp_path).endswith(expected)
+
+
+def test_the_insert_for_other_languages_is_an_event(database_url, app, tmp_path):
+    page = (_ROOT / "docs" / "writing-events.md").read_text(encoding="utf-8")
+    (insert,) = code_blocks(sections(page, 2)["Other languages"], "sql")
+    journal = {"url": database_url, "layout": "bridge"}
+    brokers = {"bootstrap_servers": "kafka.invalid:9092"}
+    path = tmp_path / "bridge.yaml"
+    path.write_text(json.dumps({"app": app, "kafka": brokers, "journals": {"orders": journal}}))
+    config = load_config(path, {})
+    open_installer(config, "orders").install(None)
+    with psycopg.connect(database_url) as conn:
+        conn.execute(insert)
+    with closing(open_journal(config, "orders", config.relay.page_limits)) as reader:
+        position, rows = reader.attach(None).position, []
+        while not rows:
+            read = reader.read(position, settle=True)
+            position, rows = read.end, read.rows
+    found = [(row.persistence_id, json.loads(row.payload), row.tags) for row in rows]
+    assert found == [("order-1", {"total": 20}, ("orders",))]
 
 
 @pytest.mark.slow
