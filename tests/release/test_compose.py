@@ -13,6 +13,7 @@ import pytest
 from tests.docs.pages import code_blocks
 from tests.release.parts import ROOT
 from tests.services.conda import CondaPackage
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.stores
 
@@ -55,6 +56,10 @@ def test_the_trial_publishes_its_row(services, database_url, kafka, app, tmp_pat
         words = [_BRIDGE, *(arguments or service["command"])]
         return {"args": words, "env": environment, "cwd": tmp_path, "text": True}
 
+    def has_topic(tail):
+        done = subprocess.run(**command("relay", tail), capture_output=True, check=False)
+        return "topic-missing" not in done.stderr
+
     [block] = code_blocks((ROOT / "examples/compose/README.md").read_text(), "sh")
     _, insert, tail, verify, _ = map(shlex.split, block.splitlines())
     [table] = _mounted(services["postgres"]).values()
@@ -64,6 +69,7 @@ def test_the_trial_publishes_its_row(services, database_url, kafka, app, tmp_pat
         with subprocess.Popen(**command("relay")) as relay:
             try:
                 conn.execute(insert[-1])
+                wait_until(lambda: has_topic(tail[5:]), 60, "the relay has created the topic")
                 record = subprocess.check_output(**command("relay", tail[5:]))
                 verdict = subprocess.check_output(**command("relay", verify[5:]))
             finally:
