@@ -19,8 +19,12 @@ class LossCause(Enum):
     EXPIRED = ("events_given_up", "any events whose sequence numbers have expired")
     DISCARDED = ("discarded", "events that an operator has discarded")
     STATEMENT = ("events_possibly_missed", "any events of statements that were logged as text")
-    RENAMED = ("table_joined_late", "the older rows of a table that was renamed into the journal")
+    RENAMED = (
+        "table_joined_late",
+        "the older rows of a table that was attached or renamed into the journal",
+    )
     UNDONE = ("table_change_undone", "any rows from while a table was renamed or unlogged")
+    UNREAD = ("table_not_read", "the rows of a table that the log does not deliver")
     TRIGGER = ("trigger_repaired", "any rows that the trigger missed before its repair")
 
     def __init__(self, key: str, meaning: str) -> None:

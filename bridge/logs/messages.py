@@ -79,8 +79,10 @@ MESSAGES: Final[Mapping[str, str]] = {
     ),
     "older_rows_left_out": "A new cursor starts after the first rows; they are not published.",
     "start_ignored": "The journal began with `start: now`; its older rows are not published.",
-    "table_joined_late": "A table was renamed into the journal; its older rows are not published.",
+    "table_joined_late": "A table has joined the journal; its older rows are not published.",
     "table_change_undone": "A table was renamed or unlogged for a time; rows may be missing.",
+    "table_not_read": "The log lacks the rows of a pattern's table; they are not published.",
+    "table_rewritten": "A table was rewritten; rows are missing if it had been unlogged.",
     "message_not_transactional": "A non-transactional logical decoding message is not published.",
     "event_deleted_while_read": "An event was deleted before its payload was read.",
     # Stores without a commit order

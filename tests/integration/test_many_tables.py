@@ -94,6 +94,57 @@ def test_a_table_that_was_unlogged_for_a_time_is_reported(stage):
     assert "renamed or unlogged" in stage.bridge.end_of_call("verify").out
 
 
+def _add_partitioned_tenant(stage, name):
+    like = "(LIKE tenant_a.outbox) PARTITION BY LIST (aggregateid)"
+    stage.sql(f"CREATE SCHEMA {name}", f"CREATE TABLE {name}.outbox {like}")
+
+
+def _reported(stage, event):
+    """Run a relay to its end; return the tables that it logs with this event."""
+    lines = stage.bridge.end_of_run("relay", "--until-caught-up").err.splitlines()
+    return sorted(json.loads(line)["table"] for line in lines if f'"{event}"' in line)
+
+
+def test_tables_that_the_log_does_not_deliver_are_reported_and_stop_no_other(stage):
+    for name in ("tenant_a", "tenant_b"):
+        _add_tenant(stage, name)
+    _add_partitioned_tenant(stage, "tenant_c")
+    stage.configure(schema="tenant_*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    stage.sql(
+        "ALTER TABLE tenant_b.outbox SET UNLOGGED",
+        "CREATE UNLOGGED TABLE tenant_c.part PARTITION OF tenant_c.outbox DEFAULT",
+        "CREATE TABLE tenant_a.child () INHERITS (tenant_a.outbox)",
+    )
+    for table in ("tenant_a.outbox", "tenant_a.child", "tenant_b.outbox", "tenant_c.outbox"):
+        stage.write("x", 1, table=table)
+    unread = ["tenant_a.child", "tenant_b.outbox", "tenant_c.part"]
+    assert _reported(stage, "table_not_read") == unread
+    assert stage.values() == {"tenant_a/x": [1]}
+    report = stage.bridge.end_of_call("verify", "--json").json
+    assert (report["missing"], list(report["coverage"]["given_up"])) == (3, ["table_not_read"])
+
+
+def test_tables_that_join_with_rows_between_two_checks_are_reported(stage):
+    _add_tenant(stage, "tenant_a")
+    _add_partitioned_tenant(stage, "tenant_b")
+    stage.configure(schema="tenant_*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    _add_tenant(stage, "draft")
+    stage.sql(*(f"CREATE TABLE {name} (LIKE tenant_a.outbox)" for name in ("filled", "empty")))
+    for table in ("draft.outbox", "filled", "tenant_a.outbox"):
+        stage.write("x", 1, table=table)
+    stage.sql("ALTER SCHEMA draft RENAME TO tenant_c")
+    assert _reported(stage, "table_joined_late") == ["tenant_c.outbox"]
+    stage.sql(
+        "ALTER TABLE tenant_b.outbox ATTACH PARTITION filled FOR VALUES IN ('x')",
+        "ALTER TABLE tenant_b.outbox ATTACH PARTITION empty DEFAULT",
+    )
+    stage.bridge.call("init")
+    assert _reported(stage, "table_joined_late") == ["public.filled"]
+    assert stage.verified() == {"missing": 2, "compared": 1}
+
+
 def test_a_pattern_that_matches_no_table_is_refused(stage):
     stage.configure(schema="tenant_*")
     refused = stage.bridge.end_of_call("init")

@@ -3,11 +3,19 @@
 from collections.abc import Mapping
 from typing import Final, Protocol, runtime_checkable
 
-__all__ = ["RENAMED_KEY", "STATEMENT_KEY", "TRIGGER_REPAIRED", "UNDONE_KEY", "RecordsLosses"]
+__all__ = [
+    "RENAMED_KEY",
+    "STATEMENT_KEY",
+    "TRIGGER_REPAIRED",
+    "UNDONE_KEY",
+    "UNREAD_KEY",
+    "RecordsLosses",
+]
 
 STATEMENT_KEY: Final = "events_possibly_missed"
 RENAMED_KEY: Final = "table_joined_late"
 UNDONE_KEY: Final = "table_change_undone"
+UNREAD_KEY: Final = "table_not_read"
 """Keys of a relay in `bridge_state`: the time of the latest such log event, in Unix ms."""
 
 TRIGGER_REPAIRED: Final = "trigger_repaired"

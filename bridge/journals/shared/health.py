@@ -5,7 +5,13 @@ from collections.abc import Mapping
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import Position
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.losses import RENAMED_KEY, STATEMENT_KEY, TRIGGER_REPAIRED, UNDONE_KEY
+from bridge.journals.ports.losses import (
+    RENAMED_KEY,
+    STATEMENT_KEY,
+    TRIGGER_REPAIRED,
+    UNDONE_KEY,
+    UNREAD_KEY,
+)
 from bridge.journals.shared.interruptions import CAUSE_KEY
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
 from bridge.journals.shared.state import SqlState
@@ -30,7 +36,7 @@ class SqlHealth(LazyConnection[Handle], JournalHealth):
         with self._session() as conn:
             if has_trigger:
                 return {TRIGGER_REPAIRED: None} if self._state.has(conn, CAUSE_KEY) else {}
-            keys = STATEMENT_KEY, RENAMED_KEY, UNDONE_KEY
+            keys = STATEMENT_KEY, RENAMED_KEY, UNDONE_KEY, UNREAD_KEY
             found = {key: self._state.get(conn, key) for key in keys}
         return {key: int(at_ms) for key, at_ms in found.items() if at_ms}
 

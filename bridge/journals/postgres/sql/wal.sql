@@ -104,29 +104,41 @@ ORDER BY 1
 
 -- name: name_version
 -- The catalog row of a table's row type changes only with its name, its owner or its privileges.
-SELECT concat_ws(':', t.oid, t.typowner, t.typacl), t.xmin::text
+SELECT c.oid, concat_ws(':', t.oid, t.typowner, t.typacl), t.xmin::text
 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_type AS t ON t.oid = c.reltype
 WHERE c.oid = to_regclass({table_text})
 
--- name: storage_versions
--- The tables that can be made unlogged, which those in a publication's list cannot. SET LOGGED
--- gives a table a new TOAST table, in one transaction that changes no column. TRUNCATE, VACUUM FULL
--- and CLUSTER keep the TOAST table, and pg_repack takes several transactions. Without a TOAST table
--- only the new file shows.
+-- name: trees
+-- The tables {oids}, with their partitions and child tables.
 WITH RECURSIVE tree (oid) AS (
-  SELECT unnest({oids}::oid[] || to_regclass({table_text})::oid)
-  UNION ALL
+  SELECT unnest({oids}::oid[])
+  UNION
   SELECT inhrelid FROM pg_catalog.pg_inherits JOIN tree ON inhparent = tree.oid)
+
+-- name: descendants
+{trees}
+SELECT c.oid, nspname || '.' || relname, relispartition,
+       relkind = 'f' OR relkind = 'r' AND relpersistence <> 'p'
+FROM tree JOIN pg_catalog.pg_class AS c USING (oid)
+JOIN pg_catalog.pg_namespace AS n ON n.oid = relnamespace
+ORDER BY 2
+
+-- name: storage_versions
+-- The tables that can be made unlogged, which those in a publication's list cannot. ALTER TABLE
+-- gives a table that it rewrites a new file and a new TOAST table. TRUNCATE, VACUUM FULL and CLUSTER
+-- keep the TOAST table, so the file counts only where there is none.
+-- The last column tells SET LOGGED from other rewrites: it is one transaction that changes no column.
+{trees}
 SELECT c.oid::text, coalesce(nullif(c.reltoastrelid, 0), c.relfilenode)::text, c.oid::regclass::text,
-       c.relfilenode <> c.oid
-         AND NOT EXISTS (SELECT FROM pg_catalog.pg_attribute
-                         WHERE attrelid = c.oid AND xmin = coalesce(toast.xmin, c.xmin))
+       c.relfilenode <> c.oid AND c.relpersistence = 'p',
+       NOT EXISTS (SELECT FROM pg_catalog.pg_attribute
+                   WHERE attrelid = c.oid AND xmin = coalesce(toast.xmin, c.xmin))
          AND (c.reltoastrelid = 0 OR EXISTS (SELECT FROM pg_catalog.pg_attribute
                                              WHERE attrelid = c.reltoastrelid AND xmin = toast.xmin))
 FROM tree JOIN pg_catalog.pg_class AS c USING (oid)
 LEFT JOIN pg_catalog.pg_depend AS toast
   ON toast.classid = 'pg_catalog.pg_class'::regclass AND toast.objid = c.reltoastrelid
-WHERE c.relkind = 'r' AND (c.relispartition OR cardinality({oids}::oid[]) > 0)
+WHERE c.relkind = 'r' AND (c.relispartition OR {is_pattern})
 
 -- name: attached_with_rows
 -- Reads through the parent table, on which the role has SELECT; the bounds prune other partitions.

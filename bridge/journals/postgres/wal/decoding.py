@@ -4,7 +4,7 @@ A row has the columns and types that its relation had when it was written. A mig
 changed them since.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -115,6 +115,9 @@ class Decoder:
 
     Args:
         keeps_rows: keep each whole row that is at most about twice as large as an event may be.
+
+    Attributes:
+        note_skipped: gets the oid of a table with the layout's columns that no pattern matches.
     """
 
     def __init__(
@@ -128,6 +131,7 @@ class Decoder:
     ) -> None:
         self._kept_bytes = 2 * (limits.payload_bytes + limits.metadata_bytes) + _KEY_BYTES
         self._keeps_rows = keeps_rows
+        self.note_skipped: Callable[[int], None] = lambda _: None
         self._conn = conn
         self._table = table
         self._names = names
@@ -320,8 +324,10 @@ class Decoder:
         return plan
 
     def _is_member(self, relation: RelationMessage, logged: Sequence[bytes]) -> bool:
-        is_alike = any(name.encode() in logged for name in self._table.layout.names)
-        if not (is_alike and is_member_name(self._table, relation.schema, relation.name)):
+        has_columns = [name.encode() in logged for name in self._table.layout.names]
+        if not (any(has_columns) and is_member_name(self._table, relation.schema, relation.name)):
+            if all(has_columns):
+                self.note_skipped(relation.oid)
             return False
         if relation.oid in self._foreign:
             self._foreign.remove(relation.oid)

@@ -88,7 +88,7 @@ class WalInstaller(PostgresInstaller):
             self._install(conn, relay_role)
             for statement in _tables(names, relay_role):
                 conn.execute(statement.encode())
-            if _is_intact(conn, self._table, names):
+            if is_intact := _is_intact(conn, self._table, names):
                 enable_failover(conn, self._url, names)
             else:
                 _record_gap(conn, names)
@@ -98,7 +98,7 @@ class WalInstaller(PostgresInstaller):
                 for risk in check_unlisted(conn, names):
                     _log.warning("install_warning", what=risk.what, hint=risk.hint)
             if self._table.is_pattern:
-                accept_members(conn, self._table, names)
+                accept_members(conn, self._table, names, is_new_slot=not is_intact)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._with_slot() as (_, names):

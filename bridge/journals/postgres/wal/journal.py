@@ -107,6 +107,8 @@ class WalJournal(PostgresReader):
             self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
             session.watch = watch
+            if isinstance(watch, MemberWatch):
+                session.decoder.note_skipped = watch.note_skipped
             position = self._first_position(session) if cursor is None else cursor.position
             if cursor is None:  # the slot may be new
                 identity = replace(identity, log=self._state.log_position(conn))
@@ -317,7 +319,7 @@ class WalJournal(PostgresReader):
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
-        seen = session.watch.check() if session.watch is not None and moves else None
+        seen = session.watch.check(moves=moves) if session.watch is not None else None
         now = seen or slot_status(session.conn, session.names)
         if self._renews or isinstance(position, WalPosition):
             require_retained(self.display_name, session.slot, now, position)

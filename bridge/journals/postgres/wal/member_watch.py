@@ -1,18 +1,18 @@
-"""Report tables that join a journal of many tables with rows that its log has not delivered.
+"""Report the tables of a pattern whose rows its log does not deliver, or has not delivered.
 
 The publication has all tables, so a new table is read from its first row. One that is renamed into
-the journal's patterns is read only from then on.
+the journal's patterns, or attached to one of its tables, is read only from then on.
 """
 
 import json
 import time
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from psycopg import Connection
 
 from bridge.journals.ports.findings import Finding, error, warning
-from bridge.journals.ports.losses import RENAMED_KEY
+from bridge.journals.ports.losses import RENAMED_KEY, UNREAD_KEY
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of, tables_like
@@ -26,40 +26,91 @@ __all__ = ["MemberWatch", "accept_members", "check_members", "check_renamed", "w
 CHECK_PERIOD_S = 5.0
 
 _KEY = "tables"
-"""In `bridge_state`: the oids of the journal's look-alikes, and the names of renamed ones."""
+"""In `bridge_state`: the oids of other tables that may hold rows, and the names of those that have
+joined the journal since."""
+
+_UNLOGGED = "make it an ordinary table, as by ALTER TABLE … SET LOGGED"
+_CHILD = "make it a partition, or give it a name that `schema` and `table` match"
 
 _log = get_logger("bridge.journals")
 
 
+class _Table(NamedTuple):
+    oid: int
+    name: str
+    is_partition: bool
+    is_outside_log: bool
+
+
 class MemberWatch:
-    """Keeps a list of the tables that have the layout's columns, but are no members."""
+    """Keeps a list of the tables that have the layout's columns and rows, but are no members."""
 
     def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
         self._conn = conn
         self._table = table
         self._names = names
         self._due_s = 0.0
+        self._may_have_changed = False
+        self._skipped: set[int] = set()
+        self._unread: set[int] = set()
 
-    def check(self) -> None:
-        """Log and record each member that was on that list at the last check."""
-        if time.monotonic() < self._due_s:
+    def note_skipped(self, oid: int) -> None:
+        """Add a table whose row the decoder has skipped, before a cursor can pass that row."""
+        self._skipped.add(oid)
+        self._due_s = 0.0
+
+    def check(self, *, moves: bool = True) -> None:
+        """Log and record what is new, if the log has moved since the last check and one is due."""
+        self._may_have_changed |= moves
+        if not self._may_have_changed or time.monotonic() < self._due_s:
             return
-        self._due_s = time.monotonic() + CHECK_PERIOD_S
-        known = _recorded(self._conn, self._names)
-        members, others = _survey(self._conn, self._table)
-        renamed = [str(one) for one in members if one.oid in known["others"]]
-        for name in renamed:
-            warn_of_renamed(self._table, name)
-        state = {_KEY: _entry(others, [*known["renamed"], *renamed])}
-        if renamed:
-            state[RENAMED_KEY] = str(time.time_ns() // 1_000_000)
-        commit_state(self._conn, self._names, state)
+        members = [one for one in members_of(self._conn, self._table) if one.is_complete]
+        tables = _descendants(self._conn, self._names, (one.oid for one in members))
+        unread = dict(_unread(members, tables))
+        state = self._report_joined([one for one in tables if one not in unread])
+        if state := state | self._report_unread(unread):
+            commit_state(self._conn, self._names, state)
         report_undone_changes(self._conn, self._names, members)
+        self._skipped.clear()
+        self._may_have_changed, self._due_s = False, time.monotonic() + CHECK_PERIOD_S
+
+    def _report_joined(self, tables: Sequence[_Table]) -> dict[str, str]:
+        """Log the journal's tables that are on the list; return what to store."""
+        known = _recorded(self._conn, self._names)
+        listed = {*known["others"], *self._skipped}
+        joined = [one.name for one in tables if one.oid in listed]
+        for name in joined:
+            warn_of_renamed(self._table, name)
+        # The log has a partition's rows under the name of its root.
+        found = _descendants(self._conn, self._names, listed - {one.oid for one in tables})
+        others = {one.oid for one in found if one.oid in listed or one.is_partition}
+        if not joined and others == set(known["others"]):
+            return {}
+        state = {_KEY: _entry(others, [*known["renamed"], *joined])}
+        return state | ({RENAMED_KEY: _now_ms()} if joined else {})
+
+    def _report_unread(self, unread: Mapping[_Table, str]) -> dict[str, str]:
+        """Log each of these tables once, with its hint; return what to store."""
+        new = [one for one in unread if one.oid not in self._unread]
+        for one in new:
+            journal = self._table.display_name
+            _log.error("table_not_read", journal=journal, table=one.name, hint=unread[one])
+        self._unread = {one.oid for one in unread}
+        return {UNREAD_KEY: _now_ms()} if new else {}
 
 
-def accept_members(conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
-    """Record the present members as complete."""
-    write_state(conn, names, _KEY, _entry(_survey(conn, table)[1], []))
+def accept_members(
+    conn: Connection[Any], table: JournalTable, names: WalNames, *, is_new_slot: bool
+) -> None:
+    """List the tables outside the journal, and forget those that were reported.
+
+    A table that has joined unreported stays listed, unless a new slot's backfill has its rows.
+    """
+    alike = [one for one in tables_like(conn, table, "*", "*") if one.is_complete]
+    others = {one.oid for one in alike if not one.matches(table)}
+    if not is_new_slot:
+        others.update(_recorded(conn, names)["others"])
+    write_state(conn, names, _KEY, _entry(others, []))
 
 
 def warn_of_renamed(table: JournalTable, name: str) -> None:
@@ -89,19 +140,28 @@ def check_members(conn: Connection[Any], table: JournalTable) -> Iterator[Findin
 
 
 def check_renamed(conn: Connection[Any], names: WalNames) -> Iterator[Finding]:
-    """Warn of the renamed tables that a relay has found since `bridge init`."""
+    """Warn of the tables that a relay has found to have joined since `bridge init`."""
     for name in _recorded(conn, names)["renamed"]:
         yield warning(
-            f"{name} was renamed into the journal: rows that it held by then are not published",
+            f"{name} was renamed into the journal, or attached to one of its tables: rows that it "
+            "held by then are not published",
             "write them again if consumers need them; `bridge init` clears this warning",
         )
 
 
-def _survey(conn: Connection[Any], table: JournalTable) -> tuple[list[Member], list[int]]:
-    """Return the members, and the oids of all other tables that have the layout's columns."""
-    alike = [one for one in tables_like(conn, table, "*", "*") if one.is_complete]
-    members = [one for one in alike if one.matches(table)]
-    return members, [one.oid for one in alike if not one.matches(table)]
+def _descendants(conn: Connection[Any], names: WalNames, oids: Iterable[int]) -> list[_Table]:
+    """Return those of the tables that exist, with their partitions and child tables."""
+    return list(map(_Table._make, conn.execute(names.on_trees("descendants", oids))))
+
+
+def _unread(members: Sequence[Member], tables: Sequence[_Table]) -> Iterator[tuple[_Table, str]]:
+    """Yield each of the journal's tables whose rows the log does not deliver, with a hint."""
+    matching = {one.oid for one in members}
+    for one in tables:
+        if one.is_outside_log:
+            yield one, _UNLOGGED
+        elif not one.is_partition and one.oid not in matching:
+            yield one, _CHILD
 
 
 def _recorded(conn: Connection[Any], names: WalNames) -> dict[str, Any]:
@@ -109,5 +169,9 @@ def _recorded(conn: Connection[Any], names: WalNames) -> dict[str, Any]:
     return json.loads(text) if text else {"others": [], "renamed": []}
 
 
-def _entry(others: list[int], renamed: list[str]) -> str:
-    return json.dumps({"others": others, "renamed": renamed})
+def _entry(others: Iterable[int], renamed: Iterable[str]) -> str:
+    return json.dumps({"others": sorted(others), "renamed": list(dict.fromkeys(renamed))})
+
+
+def _now_ms() -> str:
+    return str(time.time_ns() // 1_000_000)

@@ -78,12 +78,14 @@ class TableWatch:
         parts = {name: sql.SQL(names.statement(name)) for name in ("tables", "look")}
         self._statement = names.statement("tables_and_slot", **parts).encode()
 
-    def check(self) -> SlotStatus | None:
-        """Check the tables' current state; return the slot's too, unless this has changed it.
+    def check(self, *, moves: bool = True) -> SlotStatus | None:
+        """Check the tables if the log has moved; return the slot's state, unless this changed it.
 
         Raises:
             SetupError: the table is gone, or a column that is read is generated.
         """
+        if not moves:
+            return None
         [row] = self._conn.execute(self._statement, prepare=True)
         tables = Tables(*row[: len(Tables._fields)])
         if not tables.exists:

@@ -5,7 +5,7 @@ It retains the WAL for all readers of one app's journal. Readers stream from tem
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from typing import Any
@@ -161,6 +161,11 @@ class WalNames:
         if name not in self._composed:  # some run at every poll
             self._composed[name] = compose(_FILE, name, **self._values)
         return self._composed[name]
+
+    def on_trees(self, name: str, oids: Iterable[int], **more: sql.Composable) -> bytes:
+        """Return a statement about these tables, with their partitions and child tables."""
+        trees = self.statement("trees", oids=sql.Literal(f"{{{','.join(map(str, oids))}}}"))
+        return self.statement(name, trees=sql.SQL(trees), **more).encode()
 
 
 def read_columns(table: JournalTable) -> tuple[str, ...]:

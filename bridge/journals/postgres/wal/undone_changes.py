@@ -1,13 +1,13 @@
 """Report a change by which rows may have been missed, and that was undone before any check.
 
-The catalog still shows that the table has had another name, or that a table has been rewritten as
-by SET LOGGED. It does not show whether a row was written meanwhile, so the relay continues.
+The catalog still shows that the table has had another name, or that a table has been rewritten, as
+SET LOGGED does. It does not show whether a row was written meanwhile, so the relay continues.
 """
 
 import json
 import time
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from psycopg import Connection, sql
 
@@ -25,18 +25,30 @@ _RENAMED = (
     "it was renamed, and renamed back: if another table had its name meanwhile, insert that "
     "table's new rows into this one"
 )
-_REWRITTEN = (
-    "it was rewritten as by ALTER TABLE SET LOGGED: if it was unlogged, `bridge verify` lists the "
-    "rows that were missed, and says how to publish them"
-)
+_VERIFY = "`bridge verify` lists the rows that were missed, and says how to publish them"
+_SET_LOGGED = f"it was rewritten as by ALTER TABLE SET LOGGED: if it was unlogged, {_VERIFY}"
+_MIGRATED = f"nothing is needed after an ordinary migration. If it was ever unlogged, {_VERIFY}"
 
 _log = get_logger("bridge.journals")
+
+
+class _Comparison(NamedTuple):
+    """The present versions, and what they reveal.
+
+    Attributes:
+        undone: a table and a hint for each change that looks like an undone one.
+        rewritten: the other tables that were rewritten, which would hide an earlier SET LOGGED.
+    """
+
+    versions: dict[str, str]
+    undone: list[tuple[str, str]]
+    rewritten: list[str]
 
 
 def versions_entry(conn: Connection[Any], names: WalNames) -> str:
     """Return the value for `VERSIONS_KEY` that accepts the tables as they are."""
     members = members_of(conn, names.table) if names.table.is_pattern else ()
-    return json.dumps(_compare(conn, names, members, {})[0])
+    return json.dumps(_compare(conn, names, members, {}).versions)
 
 
 def report_undone_changes(
@@ -49,30 +61,36 @@ def report_undone_changes(
     """
     text = read_state(conn, names, VERSIONS_KEY)
     known = json.loads(text or "{}")
-    versions, changes = _compare(conn, names, members, known)
-    state = {VERSIONS_KEY: json.dumps(versions)}
-    if text and changes:  # a slot of 0.3.0 has no versions yet
+    found = _compare(conn, names, members, known)
+    state = {VERSIONS_KEY: json.dumps(found.versions)}
+    if text:  # a slot of 0.3.0 has no versions yet
         journal = names.table.display_name
-        for table, hint in changes:
+        for table in found.rewritten:
+            _log.warning("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
+        for table, hint in found.undone:
             _log.error("table_change_undone", journal=journal, table=table, hint=hint)
-        state[UNDONE_KEY] = str(time.time_ns() // 1_000_000)
-    if versions != known or not text:
+            state[UNDONE_KEY] = str(time.time_ns() // 1_000_000)
+    if found.versions != known or not text:
         commit_state(conn, names, state)
 
 
 def _compare(
     conn: Connection[Any], names: WalNames, members: Sequence[Member], known: Mapping[str, str]
-) -> tuple[dict[str, str], list[tuple[str, str]]]:
-    """Return the present versions, and a table and a hint for each change since `known`."""
-    versions, changes = {}, []
-    for key, version in conn.execute(names.statement("name_version").encode()):
-        versions[key] = version
+) -> _Comparison:
+    found = _Comparison({}, [], [])
+    oids = [one.oid for one in members]
+    for oid, key, version in conn.execute(names.statement("name_version").encode()):
+        oids.append(oid)
+        found.versions[key] = version
         if known.get(key, version) != version:
-            changes.append((names.table.display_name, _RENAMED))
-    oids = sql.Literal(f"{{{','.join(str(one.oid) for one in members)}}}")
-    statement = names.statement("storage_versions", oids=oids)
-    for key, version, table, may_be_set_logged in conn.execute(statement.encode()):
-        versions[key] = version
-        if may_be_set_logged and known.get(key) != version:
-            changes.append((table, _REWRITTEN))
-    return versions, changes
+            found.undone.append((names.table.display_name, _RENAMED))
+    statement = names.on_trees("storage_versions", oids, is_pattern=sql.Literal(bool(members)))
+    for key, version, table, was_rewritten, is_like_set_logged in conn.execute(statement):
+        found.versions[key] = version
+        if not was_rewritten or known.get(key) == version:
+            continue
+        if is_like_set_logged:
+            found.undone.append((table, _SET_LOGGED))
+        else:
+            found.rewritten.append(table)
+    return found

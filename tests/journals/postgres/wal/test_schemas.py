@@ -394,6 +394,40 @@ def test_a_change_that_is_undone_before_a_check_is_reported_once(create, kind, r
     assert events.run(f"SELECT 1 FROM {_state_table(events)} WHERE key = 'table_change_undone'")
 
 
+_RETYPE = "ALTER TABLE ev ALTER note TYPE int USING 0"
+_CREATE_UNLOGGED = f"CREATE UNLOGGED TABLE ev_q PARTITION OF ev DEFAULT; INSERT INTO ev {ROW}"
+DISGUISED = {
+    "a column's rewrite follows": ([*_UNLOGGED.split("; "), _RETYPE], "ev_p"),
+    "with a new column": ([f"{_UNLOGGED}; ALTER TABLE ev ADD more int"], "ev_p"),
+    "with its creation": ([f"{_CREATE_UNLOGGED}; ALTER TABLE ev_q SET LOGGED"], "ev_q"),
+}
+
+
+@pytest.mark.parametrize("kind", DISGUISED)
+def test_a_rewrite_that_may_hide_set_logged_is_logged_once(create, kind):
+    transactions, table = DISGUISED[kind]
+    events = create(PARTITIONED)
+    reading = Reading(events)
+    reading.poll()
+    with capture_logs() as logs:
+        for statements in transactions:
+            events.run(statements)
+        events.add(3)
+        assert contents(reading.poll()) == expected(3)
+        reading.restart()
+    assert _undone(logs, "table_rewritten") == [table]
+
+
+def test_maintenance_is_not_taken_for_a_rewrite(create):
+    events = create(f"{PARTITIONED}; CREATE INDEX by_nr ON ev_p (nr)")
+    reading = Reading(events)
+    with capture_logs() as logs:
+        for statement in ("VACUUM FULL ev", "CLUSTER ev_p USING by_nr", "TRUNCATE ev"):
+            events.run(statement)
+        reading.restart()
+    assert _undone(logs) == _undone(logs, "table_rewritten") == []
+
+
 def test_a_slot_without_recorded_versions_reports_no_earlier_change(create):
     events = create(f"{PARTITIONED}; ALTER TABLE ev_p SET UNLOGGED; ALTER TABLE ev_p SET LOGGED")
     events.run(f"DELETE FROM {_state_table(events)} WHERE key = 'table_versions'")
@@ -405,8 +439,8 @@ def test_a_slot_without_recorded_versions_reports_no_earlier_change(create):
     assert _undone(logs) == ["ev_p"]
 
 
-def _undone(logs):
-    return [one["table"] for one in logs if one["event"] == "table_change_undone"]
+def _undone(logs, event="table_change_undone"):
+    return [one["table"] for one in logs if one["event"] == event]
 
 
 def _state_table(events):
