@@ -15,7 +15,8 @@ from bridge.kafka.admin.topics import KafkaTopics, parked_topic_name
 from bridge.kafka.factory import kafka_topics, parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
 from bridge.ops.cursors.show import read_cursors
-from bridge.ops.status.collect import BYPASSED_LIMIT, open_journal_health, unpublished_rows
+from bridge.ops.status.bypassed import BYPASSED_LIMIT
+from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.relay.process.takeover_check import installation_problem
 
 __all__ = [

@@ -37,9 +37,8 @@ from bridge.ops.check.topics import (
 )
 from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
 from bridge.ops.placement import placement
+from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
 from bridge.ops.status.collect import (
-    BYPASSED_LIMIT,
-    bypassed_problem,
     open_journal_health,
     unpublished_rows,
 )
@@ -86,10 +85,9 @@ def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
         yield CheckResult("ok", about, where)
     if config.journals[name].delete_after_ms is not None:
         yield from catch_errors(about, _check_clean_up(config, name))
-    bypassed = installer.bypassed(BYPASSED_LIMIT)
-    if bypassed:
-        what, hint = bypassed_problem(name, bypassed)
-        yield CheckResult("error", about, what, hint)
+    if bypassed := installer.bypassed(BYPASSED_LIMIT):
+        found = bypassed_finding(config, name, bypassed)
+        yield CheckResult(found.severity, about, found.what, found.hint)
 
 
 def _check_clean_up(config: Config, name: str) -> Iterator[CheckResult]:

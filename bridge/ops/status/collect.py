@@ -42,15 +42,13 @@ from bridge.ops.cursors.show import (
     slowest_cursor,
 )
 from bridge.ops.dlq.listing import ParkedSummary, summary_of
+from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
 from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.retained_wal import retained_wal_problems
-from bridge.ops.text import at_least
 
 __all__ = [
-    "BYPASSED_LIMIT",
     "JournalStatus",
-    "bypassed_problem",
     "collect_status",
     "open_journal_health",
     "unpublished_rows",
@@ -59,7 +57,6 @@ __all__ = [
 LAG_LIMIT = 100_000
 """The most rows counted: a status must not take as long as catching up."""
 
-BYPASSED_LIMIT = 1_000
 
 _CURSOR_REREADS = 3
 
@@ -161,16 +158,6 @@ def open_journal_health(config: Config, journal: str, topics: KafkaTopics) -> Jo
     return open_health(config, journal, heads)
 
 
-def bypassed_problem(journal: str, rows: int) -> tuple[str, str]:
-    """Return the message and hint for rows that bypassed the installed capture."""
-    return (
-        f"journal {journal}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows bypassed the "
-        "installation and will not be relayed",
-        "check whether a trigger is or was disabled; `bridge init` repairs it, but the rows must "
-        "be written again unless the relay then asks for `bridge cursors reanchor`",
-    )
-
-
 class _Collector:
     def __init__(self, config: Config, journal: str) -> None:
         self._config = config
@@ -267,7 +254,8 @@ class _Collector:
         installer = open_installer(self._config, self._journal)
         seen.bypassed = installer.bypassed(BYPASSED_LIMIT)
         if seen.bypassed:
-            self._problems.append(bypassed_problem(self._journal, seen.bypassed)[0])
+            finding = bypassed_finding(self._config, self._journal, seen.bypassed)
+            self._problems += [finding.what] if finding.severity == "error" else []
         if cursor is not None and not self._problems:
             refusal = id_reuse_problem(self._config, self._journal, health, cursor)
             self._problems += [refusal.what] if refusal else []

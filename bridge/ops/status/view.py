@@ -10,7 +10,8 @@ from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.ops.cursors.show import cursor_json, cursor_lines, position_text
 from bridge.ops.dlq.listing import ParkedSummary
-from bridge.ops.status.collect import BYPASSED_LIMIT, JournalStatus
+from bridge.ops.status.bypassed import BYPASSED_LIMIT
+from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
 from bridge.ops.status.retained_wal import retained_wal_text
 from bridge.ops.status.switchover import switchover_json, switchover_text

@@ -23,7 +23,7 @@ from bridge.journals.mysql.setup.older_rows import count_deleted, list_older_row
 from bridge.journals.mysql.setup.relay_user import check_privileges, check_temporary_tables, grant
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
-from bridge.journals.mysql.setup.unnumbered_events import record_keys
+from bridge.journals.mysql.setup.unnumbered_events import count_unlisted, record_keys
 from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
@@ -114,8 +114,13 @@ class MysqlInstaller(Installer):
             return [name for (name,) in session.rows(load("catalog", "objects"))]
 
     def bypassed(self, limit: int) -> int:
-        """Count rows without a copy whose time is later than any that existed at installation."""
+        """Count rows without a copy whose time is later than any that existed at installation.
+
+        Without sequence numbers, count the rows whose keys the trigger has not listed.
+        """
         with self._connection() as (session, ddl):
+            if self._table.is_unnumbered:
+                return count_unlisted(session, self._table, ddl.statements, limit)
             state = read_state(session, "", self._table.table)
             if self._table.install is None or _INSTALLED_TIME not in state:
                 return 0

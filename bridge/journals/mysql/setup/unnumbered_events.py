@@ -26,6 +26,7 @@ __all__ = [
     "all_have_keys",
     "check_keys",
     "copying",
+    "count_unlisted",
     "record_keys",
     "warn_of_lost_rows",
 ]
@@ -95,6 +96,15 @@ def all_have_keys(session: MysqlSession, table: MysqlTable, state: Mapping[str, 
     key = RowExpressions(table.layout, found, "raw").event_key
     earlier = _before_renames(key, json.loads(state.get(_KEYED_COLUMNS, "[]")), found)
     return state.get(KEYED) in (_identity(key), _identity(earlier))
+
+
+def count_unlisted(
+    session: MysqlSession, table: MysqlTable, sql: MysqlStatements, limit: int
+) -> int:
+    """Count the rows that have bypassed the trigger or were changed; 0 if no keys can show that."""
+    if not all_have_keys(session, table, read_state(session, "", table.table)):
+        return 0
+    return _count(session, sql, load("install", "is_unknown"), limit)
 
 
 def record_keys(session: MysqlSession, table: MysqlTable, sql: MysqlStatements) -> None:

@@ -7,14 +7,19 @@ from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, known_keys, stored_source
+from bridge.journals.postgres.setup.install_step import Names
 
 __all__ = [
+    "KEYED_SNAPSHOT",
     "aged_rows",
     "bypassed_query",
     "bypassed_rows",
     "missing_condition",
     "rows_without_number",
 ]
+
+KEYED_SNAPSHOT = "keyed_snapshot"
+"""Key in `bridge_state`: since when the trigger lists events by the present columns."""
 
 
 def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
@@ -25,9 +30,9 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
     installation counts too: journals are append-only.
 
     Returns:
-        0 to `limit`; 0 if there is no trigger, or if events have no sequence numbers.
+        0 to `limit`; 0 if there is no trigger, or if events have neither sequence numbers nor ids.
     """
-    if table.install is None or table.layout.sequence_nr is None:
+    if table.install is None or not (table.layout.sequence_nr or table.layout.identity):
         return 0
     [(count,)] = conn.execute(bypassed_query(located(conn, table), limit).encode()).fetchall()
     return int(count)
@@ -52,16 +57,33 @@ def rows_without_number(conn: Connection, table: JournalTable) -> int:
 
 def bypassed_query(table: JournalTable, limit: int) -> str:
     """Return the query of `bypassed_rows`."""
-    parts = {"aged": aged_rows(table), "missing": missing_condition(table)}
+    if table.layout.sequence_nr:
+        parts = {"aged": aged_rows(table), "missing": missing_condition(table)}
+    else:
+        names = Names(table)
+        missing = f"{names.fill('repair', 'has_no_number')} AND {is_after_start(names)}"
+        parts = {"aged": aged_rows(table, KEYED_SNAPSHOT), "missing": sql.SQL(missing)}
     return compose("state", "bypassed", **parts, limit=sql.Literal(limit))
 
 
-def aged_rows(table: JournalTable) -> sql.Composable:
-    """Return the journal with the column `after_install`; needs an alias."""
+def is_after_start(names: Names) -> str:
+    """Return the condition that no id or time puts a row before ``start: now``."""
+    layout = names.table.layout
+    return names.fill("repair", "above_floor") if layout.id or layout.timestamp else "true"
+
+
+def aged_rows(table: JournalTable, snapshot: str = "installed_snapshot") -> sql.Composable:
+    """Return the journal with the column `after_install`; needs an alias.
+
+    Args:
+        snapshot: the key in `bridge_state` of the moment that counts as the installation.
+    """
     source = stored_source if table.install == "outbox" else journal_source
     state = sql.Identifier(table.home, STATE_TABLE)
     parts = {"journal": source(table, "xmin", "cmin"), "table_text": sql.Literal(table.table)}
-    return sql.SQL(compose("state", "aged_rows", state=state, **parts))
+    return sql.SQL(
+        compose("state", "aged_rows", state=state, snapshot=sql.Literal(snapshot), **parts)
+    )
 
 
 def missing_condition(table: JournalTable) -> sql.Composable:

@@ -9,13 +9,16 @@ from bridge.journals.postgres.db.local_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table_expressions import event_key, stored_bytes, stored_source
 from bridge.journals.postgres.setup.bypassed_rows import (
+    KEYED_SNAPSHOT,
     aged_rows,
     bypassed_query,
+    is_after_start,
     missing_condition,
 )
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.triggers import NO_CTID, UNCOPIED, TableTraits, WaitingRows
+from bridge.journals.shared.numbering import digested_columns
 from bridge.journals.shared.repeated_rows import UNCHECKED_KEY
 from bridge.layouts import Layout
 
@@ -88,6 +91,10 @@ def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: b
         )
         runs = sql.SQL(compose("outbox", "runs", events=rows))
         statements.append(names.fill(_FILE, "note_backfill", runs=runs))
+    if has_outbox and layout.identity:
+        keyed = {"columns": digested_columns(layout), "snapshot": KEYED_SNAPSHOT}
+        values = {name: sql.Literal(value) for name, value in keyed.items()}
+        statements.append(names.fill(_FILE, "note_keyed", **values))
     return [*statements, *([names.fill(_FILE, "end_repair")] if damage else [])]
 
 
@@ -147,9 +154,7 @@ def _recover(names: Names, damage: Damage) -> list[str]:
     table = names.table
     if table.layout.sequence_nr is None:
         source, wanted = _missed_rows(names, damage)
-        if table.layout.id or table.layout.timestamp:
-            wanted += f" AND {names.fill(_FILE, 'above_floor')}"
-        return [_copy_in_order(names, source, wanted)]
+        return [_copy_in_order(names, source, f"{wanted} AND {is_after_start(names)}")]
     missed = "true" if damage is Damage.SWAPPED else f"({bypassed_query(table, 1)}) > 0"
     return [names.fill(_FILE, "require_reanchor", missed=sql.SQL(missed))]
 

@@ -84,6 +84,16 @@ event_key IS NOT NULL
 AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key = j.event_key)
 AND NOT EXISTS (SELECT FROM {purged} WHERE purged_key = j.event_key)
 
+-- name: note_keyed
+-- Older rows may have keys of other columns, or none. Later ones lack a key only if they bypassed
+-- the trigger, or were changed.
+INSERT INTO {state} (app, journal, key, value)
+SELECT '', {table_text}, key, value
+FROM (VALUES ('keyed', {columns}), ({snapshot}, pg_current_snapshot()::text)) AS noted (key, value)
+WHERE NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text}
+                                        AND key = 'keyed' AND value = {columns})
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
 -- name: locate_saved_rows
 -- A statement trigger cannot see a row's ctid. This finds the rows that it saved by their text, in
 -- one scan of the journal. Trimming ignores columns that were added since and are NULL.

@@ -39,7 +39,7 @@ WHERE number > 1 AND id IS NOT NULL LIMIT 1
  FROM {journal} AS j,
       (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next_xid,
               value::pg_snapshot AS installed
-       FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'installed_snapshot'
+       FROM {state} WHERE app = '' AND journal = {table_text} AND key = {snapshot}
        OFFSET 0) AS f,
       LATERAL (SELECT f.next_xid - (age(j.xmin) - age((f.next_xid & 4294967295)::text::xid)) AS id)
         AS x)
