@@ -37,12 +37,11 @@ def cursors() -> None:
 @pass_state
 def show(state: CliState, journal: str | None, as_json: bool) -> None:
     """Print the last committed cursor of each shard."""
-    from bridge.kafka.factory import kafka_topics
-    from bridge.ops.cursors.show import backfills_by_id, cursor_json, cursor_lines, read_cursors
+    from bridge.ops.context import JournalContext
+    from bridge.ops.cursors.show import backfills_by_id, cursor_json, cursor_lines
     from bridge.ops.text import printable
 
-    topics = kafka_topics(state.config)
-    found = {n: read_cursors(state.config, n, topics) for n in state.journals(journal)}
+    found = {n: JournalContext(state.config, n).cursors() for n in state.journals(journal)}
     if as_json:
         shown = {name: [cursor_json(one) for one in cursors] for name, cursors in found.items()}
         click.echo(json.dumps(shown, indent=2))

@@ -12,9 +12,8 @@ from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.ports.purgeable_start import HasPurgeableStart
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
-from bridge.kafka.factory import kafka_topics
 from bridge.layouts import SentMark
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.context import JournalContext
 
 __all__ = ["install_journal", "replace_purged_start"]
 
@@ -24,10 +23,11 @@ def replace_purged_start(config: Config, name: str, installer: Installer) -> str
 
     Returns a remark if that is unknown. The brokers are needed only once the start is purged.
     """
+    context = JournalContext(config, name)
     if not isinstance(installer, HasPurgeableStart) or not installer.is_start_purged():
         return None
     try:
-        cursors = [one.cursor for one in read_cursors(config, name, kafka_topics(config))]
+        cursors = [one.cursor for one in context.cursors()]
     except BridgeError as e:
         return (
             f"cannot know whether the binary log was purged beyond the cursors ({e.what}); if a "
@@ -46,7 +46,8 @@ def install_journal(
     Raises:
         SetupError: ``columns.sent`` names a status, but not its values.
     """
-    journal = config.journals[name]
+    context = JournalContext(config, name)
+    journal = context.journal
     if not journal.replaces_poller or _is_installed(installer):
         installer.install(relay_role)
         return None

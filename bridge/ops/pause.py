@@ -13,12 +13,13 @@ from dataclasses import replace
 from bridge.config import Config
 from bridge.envelope.pause_codec import OPERATOR, Pause
 from bridge.errors import BridgeError, FencedError, PausedError
-from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import pause_store
 from bridge.kafka.state.pauses import KafkaPauses
 from bridge.logs import get_logger
+from bridge.ops.context import JournalContext
 from bridge.ops.identity import operator_name
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.factory import process_name
 from bridge.relay.shard.internal_topics import ensure_internal_topics
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
 
@@ -40,14 +41,15 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
         FencedError: some relays ignore the pause; it stays in force for the others.
         BridgeError: the brokers cannot be reached.
     """
-    brokers, store = brokers_of(config), pause_store(config, journal)
+    context = JournalContext(config, journal, brokers_of(config))
+    store = pause_store(config, journal)
     if not store.topic_exists():
-        ensure_internal_topics(brokers.topics, config, journal, config.relay.shards)
+        ensure_internal_topics(context.topics, config, journal, config.relay.shards)
     now_ms = _now_ms()
     since_ms = next((one.since_ms for one in store.read() if one.name == OPERATOR), now_ms)
     store.write(Pause(OPERATOR, operator_name(), reason, since_ms, now_ms + alert_after_ms))
     try:
-        require_no_running_relays(config, journal, brokers)
+        context.require_no_running_relays()
     except FencedError as e:
         raise FencedError(
             f"{e.what}; the others are paused",
@@ -55,7 +57,7 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
             code=e.code,
         ) from e
     if all(one.name == OPERATOR for one in store.active()):  # a command fences by itself
-        _fence(config, journal, brokers, store.partitions())
+        _fence(context, store.partitions())
 
 
 def resume_relays(config: Config, journal: str) -> tuple[bool, Pause | None]:
@@ -135,10 +137,12 @@ def _logged_failure() -> Iterator[None]:
         _log.warning("pause_not_written", code=e.code, error=e.what)
 
 
-def _fence(config: Config, journal: str, brokers: Brokers, shards: int) -> None:
+def _fence(context: JournalContext, shards: int) -> None:
     """Fence every shard: a frozen relay has lost its session, but could still commit."""
     for shard in range(shards):
-        with closing(publisher_of(config, journal, shard, brokers)) as publisher:
+        with closing(
+            publisher_of(context.config, context.name, shard, context.brokers)
+        ) as publisher:
             if failure := publisher.open(BATCH_BYTES):
                 raise failure.error
 

@@ -10,7 +10,7 @@ from bridge.envelope.headers import FORMAT_HEADER
 from bridge.errors import ConfigError, SetupError
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import tail
-from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
+from bridge.ops.context import JournalContext
 from bridge.ops.text import printable
 
 __all__ = ["payload_of", "record_json", "record_text", "tail_tag"]
@@ -28,17 +28,20 @@ def tail_tag(
         SetupError: its topic does not exist.
         BridgeError: reading failed.
     """
-    topic = topic_names(config, journal).of_tag(tag)
+    context = JournalContext(config, journal)
+    topic = context.names.of_tag(tag)
     if topic is None:
         raise ConfigError(f"tag {tag!r} is not relayed", "see topics.include and topics.exclude")
-    facts = kafka_topics(config).facts([topic]).get(topic)
+    facts = context.topics.facts([topic]).get(topic)
     if facts is None:
         raise SetupError(
             f"topic {topic} of tag {tag!r} does not exist",
             "the relay creates it with the first event of this tag; check the tag's spelling",
             code="topic-missing",
         )
-    yield from tail(kafka_settings(config), topic, facts.partitions, from_beginning=from_beginning)
+    yield from tail(
+        context.brokers.settings, topic, facts.partitions, from_beginning=from_beginning
+    )
 
 
 def payload_of(record: LogRecord, decoder: PayloadDecoder) -> bytes | None:

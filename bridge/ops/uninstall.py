@@ -14,11 +14,8 @@ from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.verify import RowState
-from bridge.journals.registry import open_health, open_installer, open_verify_source
-from bridge.kafka.admin.topics import dead_letter_topic_name
-from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import kafka_topics, read_parked
-from bridge.ops.cursors.show import read_cursors
+from bridge.journals.registry import open_verify_source
+from bridge.ops.context import JournalContext
 from bridge.ops.dlq.listing import summary_of
 from bridge.relay.process.outbox_purger import JournalProgress, published_by_all
 
@@ -54,79 +51,80 @@ def uninstall_journal(
     Raises:
         SetupError: without `drop_events`, an event would be lost, or that cannot be ruled out.
     """
-    installer = open_installer(config, name)
+    context = JournalContext(config, name)
+    installer = context.open_installer()
     before = installer.objects()
-    has_binlog = config.journals[name].ordering == "binlog" and "table bridge_before" in before
-    position = _published_position(config, name) if has_binlog and not drop_events else None
+    has_binlog = context.journal.ordering == "binlog" and "table bridge_before" in before
+    position = _published_position(context) if has_binlog and not drop_events else None
     if drop_events and (_has_slot(before) or has_binlog):  # reading the log may take hours
         log = "binary log" if has_binlog else "replication slot"
         at_risk: str | None = f"any unpublished events that only the {log} held"
     elif has_binlog:
-        at_risk = _at_risk_in_binlog(config, name, position)
+        at_risk = _at_risk_in_binlog(context, position)
     else:
-        at_risk = _at_risk(config, name, installer)
+        at_risk = _at_risk(context, installer)
     if at_risk and not drop_events:
         what = f"journal {name} was not uninstalled: that would drop {at_risk}"
         raise SetupError(
             what, f"{_DRAIN}, and release parked events; or {_OR_DROP}", code="events-present"
         )
     unknown = None if at_risk else _lost_earlier(installer, position)
-    if config.journals[name].install is not None and any("bridge_state" in one for one in before):
+    if context.journal.install is not None and any("bridge_state" in one for one in before):
         unknown = _missed_by_trigger(installer)
-    if deleted := _lost_from_backfill(config, name, installer):
+    if deleted := _lost_from_backfill(context, installer):
         unknown = f"{unknown}; {deleted}" if unknown else deleted
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
     removed = [one for one in before if one not in after]
-    may_have_run = removed or not config.journals[name].capabilities.has_commit_order
-    parked = _parked_events(config, name) if may_have_run else None
+    may_have_run = removed or not context.journal.capabilities.has_commit_order
+    parked = _parked_events(context) if may_have_run else None
     return Removal(removed, at_risk, unknown, parked)
 
 
-def _parked_events(config: Config, name: str) -> str | None:
+def _parked_events(context: JournalContext) -> str | None:
     try:
-        count = summary_of(read_parked(config, name, kafka_topics(config))).events
+        count = summary_of(context.ledger()).events
     except BridgeError as e:
         return f"cannot know whether events are parked ({e.what}); `bridge dlq list` shows them"
     if not count:
         return None
     source = "whose rows the journal still has"
-    if config.journals[name].capabilities.numbers_events:
+    if context.journal.capabilities.numbers_events:
         source = "that have a complete copy there"
     return (
         f"{_events(count)} parked and not published; `bridge dlq list` shows them. Their dead "
-        f"letters stay in topic {dead_letter_topic_name(config.app, name)}. After a new `bridge "
-        f"init` and `bridge cursors reanchor`, `bridge dlq replay` publishes those {source}"
+        f"letters stay in topic {context.dead_letter_topic}. After a new `bridge init` "
+        f"and `bridge cursors reanchor`, `bridge dlq replay` publishes those {source}"
     )
 
 
-def _published_position(config: Config, name: str) -> Position | None:
+def _published_position(context: JournalContext) -> Position | None:
     with suppress(BridgeError):  # then all of the retained log counts as unpublished
-        if progress := _progress(config, name):
+        if progress := _progress(context):
             return progress.cursor.position
     return None
 
 
-def _at_risk_in_binlog(config: Config, name: str, position: Position | None) -> str | None:
+def _at_risk_in_binlog(context: JournalContext, position: Position | None) -> str | None:
     """Do as `_at_risk`, but from the cursor at once: the log before it may span weeks."""
     try:
-        return _describe(config, name, lambda one: open_installer(one, name).only_in_log(position))
+        return _describe(context, lambda one: one.open_installer().only_in_log(position))
     except (SetupError, OperatorError) as e:
         return f"any unpublished events, which cannot be counted ({e.what})"
 
 
-def _describe(config: Config, name: str, count: Callable[[Config], int]) -> str | None:
+def _describe(context: JournalContext, count: Callable[[JournalContext], int]) -> str | None:
     """Describe the events that a new installation would not find; None if there are none.
 
     Args:
         count: counts them under a configuration. A row that is marked as sent counts as deleted.
     """
-    journal = config.journals[name]
-    if not (total := count(config)):
+    journal = context.journal
+    if not (total := count(context)):
         return None
     if journal.ordering == "wal" and journal.numbers_events:  # the table was not searched
         return f"{_events(total)} not known to be published, of which the table may have no row"
-    deleted = count(_without_mark(config, name)) if journal.effective_layout.sent else total
+    deleted = count(_without_mark(context)) if journal.effective_layout.sent else total
     parts = [f"the only copy of {_events(deleted)} not known to be published"] if deleted else []
     if total > deleted:
         parts.append(
@@ -136,11 +134,11 @@ def _describe(config: Config, name: str, count: Callable[[Config], int]) -> str 
     return ", and ".join(parts)
 
 
-def _without_mark(config: Config, name: str) -> Config:
-    journal = config.journals[name]
+def _without_mark(context: JournalContext) -> JournalContext:
+    config, name, journal = context.config, context.name, context.journal
     columns = journal.columns and journal.columns.model_copy(update={"sent": False})
     journals = {**config.journals, name: journal.model_copy(update={"columns": columns})}
-    return config.model_copy(update={"journals": journals})
+    return JournalContext(config.model_copy(update={"journals": journals}), name)
 
 
 def _lost_earlier(installer: Installer, position: Position | None) -> str | None:
@@ -152,11 +150,11 @@ def _lost_earlier(installer: Installer, position: Position | None) -> str | None
     return gap and f"events may be unpublished: a part of the log cannot be read, because {gap}"
 
 
-def _lost_from_backfill(config: Config, name: str, installer: Installer) -> str | None:
+def _lost_from_backfill(context: JournalContext, installer: Installer) -> str | None:
     """Describe the loss that the backfill would have reported."""
     try:
         count = installer.deleted_from_backfill(0)
-        if count and (position := _published_position(config, name)):
+        if count and (position := _published_position(context)):
             is_over = not isinstance(position, BackfillPosition)
             count = 0 if is_over else installer.deleted_from_backfill(last_number(position))
     except (SetupError, OperatorError) as e:
@@ -180,36 +178,36 @@ def _missed_by_trigger(installer: Installer) -> str | None:
     )
 
 
-def _at_risk(config: Config, name: str, installer: Installer) -> str | None:
+def _at_risk(context: JournalContext, installer: Installer) -> str | None:
     """Describe the events that only the installation holds and that may be unpublished."""
     try:
-        count = _only_copies(config, name, None)
+        count = _only_copies(context, None)
     except (SetupError, OperatorError) as e:
-        if not _may_hold_events(config, name, installer):
+        if not _may_hold_events(context, installer):
             return None
         return f"any unpublished events, which cannot be counted ({e.what})"
     if not count:
         return None
     # Kafka is needed only now: published events are kept for a while.
     try:
-        progress = _progress(config, name)
-        return _describe(config, name, partial(_only_copies, name=name, progress=progress))
+        progress = _progress(context)
+        return _describe(context, partial(_only_copies, progress=progress))
     except BridgeError as e:
         return f"{_events(count)} that may be unpublished, and that the table may lack ({e.what})"
 
 
-def _only_copies(config: Config, name: str, progress: JournalProgress | None) -> int:
+def _only_copies(context: JournalContext, progress: JournalProgress | None) -> int:
     """Count the events after `progress`, or parked, whose rows the application has deleted."""
     cursor = progress.cursor if progress else None
-    if config.journals[name].install != "outbox":
-        return open_installer(config, name).only_in_log(cursor.position if cursor else None)
-    with closing(open_health(config, name)) as health:
+    if context.journal.install != "outbox":
+        return context.open_installer().only_in_log(cursor.position if cursor else None)
+    with closing(context.open_health()) as health:
         if (outbox := health.outbox(1)) is None or not outbox.rows:
             return 0
     parked: defaultdict[bytes, list[ParkedEntity]] = defaultdict(list)
     for entity in progress.parked if progress else ():
         parked[entity.persistence_id.encode()].append(entity)
-    with closing(open_verify_source(config, name, cursor, NoHeads)) as source:
+    with closing(open_verify_source(context.config, context.name, cursor, NoHeads)) as source:
         return sum(
             row.state == RowState.PENDING
             or any(one.holds(row.sequence_nr) for one in parked.get(row.persistence_id, ()))
@@ -218,23 +216,23 @@ def _only_copies(config: Config, name: str, progress: JournalProgress | None) ->
         )
 
 
-def _progress(config: Config, name: str) -> JournalProgress | None:
+def _progress(context: JournalContext) -> JournalProgress | None:
     """Return this app's progress; None if it proves nothing, as when another app reads too."""
-    with closing(open_health(config, name)) as health:
+    with closing(context.open_health()) as health:
         outbox = health.outbox(1)
-        if outbox is not None and set(outbox.readers) - {f"{config.app}/{name}"}:
+        if outbox is not None and set(outbox.readers) - {f"{context.config.app}/{context.name}"}:
             return None
-        if not read_cursors(config, name, kafka_topics(config)):
+        if not context.cursors():
             return None
-        progress = published_by_all(config, name, brokers_of(config))
+        progress = published_by_all(context.config, context.name, context.brokers)
         if progress is None or health.identity_problem(progress.cursor.identity):
             return None
         return progress
 
 
-def _may_hold_events(config: Config, name: str, installer: Installer) -> bool:
+def _may_hold_events(context: JournalContext, installer: Installer) -> bool:
     """Return whether the journal has an outbox, or reads a log, that could not be queried."""
-    journal = config.journals[name]
+    journal = context.journal
     if journal.install != "outbox":
         return _has_slot(installer.objects())
     schema = installer.own_schema() or journal.schema_name or "public"

@@ -11,10 +11,10 @@ from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog, StandbySlot
 from bridge.journals.registry import open_health, open_installer
-from bridge.kafka.admin.topics import KafkaTopics, parked_topic_name
-from bridge.kafka.factory import kafka_topics, parked_store
+from bridge.kafka.admin.topics import parked_topic_name
+from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.context import JournalContext
 from bridge.ops.status.bypassed import BYPASSED_LIMIT
 from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.relay.process.takeover_check import installation_problem
@@ -128,16 +128,17 @@ class MeasuredLag:
         return 0.0 if oldest_ms is None else max(0.0, self.at_s - oldest_ms / 1000)
 
 
-class _KeptTopics:
-    """Creates topic administration once for each configuration, which holds the credentials."""
+class _KeptContext:
+    """Creates a context once for each configuration, which holds the credentials of its clients."""
 
-    def __init__(self) -> None:
-        self._kept: tuple[Config, KafkaTopics] | None = None
+    def __init__(self, journal: str) -> None:
+        self._journal = journal
+        self._kept: JournalContext | None = None
 
-    def __call__(self, config: Config) -> KafkaTopics:
-        if self._kept is None or self._kept[0] is not config:
-            self._kept = config, kafka_topics(config)
-        return self._kept[1]
+    def __call__(self, config: Config) -> JournalContext:
+        if self._kept is None or self._kept.config is not config:
+            self._kept = JournalContext(config, self._journal)
+        return self._kept
 
 
 class LagMeter:
@@ -161,7 +162,7 @@ class LagMeter:
         self._journal = journal
         self._watched = watched
         self._last_known = last_known
-        self._topics = _KeptTopics()
+        self._context = _KeptContext(journal)
         self._measured: Mapping[int, MeasuredLag] = {}
         self._rest_until_s = 0.0
 
@@ -177,19 +178,15 @@ class LagMeter:
         self._measured = {}
         leaderless = [shard for shard, cursor in watched.items() if cursor is None]
         cursors = {shard: cursor for shard, cursor in watched.items() if cursor is not None}
-        health = (
-            open_journal_health(config, self._journal, self._topics(config))
-            if unordered
-            else open_health(config, self._journal)
-        )
-        with closing(health):
+        context = self._context(config)
+        with closing(open_journal_health(context)) as health:
             health.ping()
             stored = self._stored_cursors(config, leaderless)
             began_s = time.monotonic()
             found = {
                 shard: MeasuredLag(lag, time.time())
                 for shard, cursor in {**stored, **cursors}.items()
-                if (lag := unpublished_rows(config, self._journal, health, cursor)) is not None
+                if (lag := unpublished_rows(context, health, cursor)) is not None
             }
         ended_s = time.monotonic()
         least_s = settings.watermark.reconcile_period_ms / 1000 if unordered else 0
@@ -202,7 +199,7 @@ class LagMeter:
         if not shards:
             return {}
         try:
-            found = read_cursors(config, self._journal, self._topics(config))
+            found = self._context(config).cursors()
         except UnavailableError:  # the lag matters most while the brokers are down
             return {shard: cursor for shard in shards if (cursor := self._last_known(shard))}
         by_shard = {one.cursor.shard: one.cursor for one in found}
@@ -244,7 +241,7 @@ class LossReader:
     def __init__(self, config: Callable[[], Config], journal: str) -> None:
         self._config = config
         self._journal = journal
-        self._topics = _KeptTopics()
+        self._context = _KeptContext(journal)
         self._store: KafkaParkedStore | None = None
         self.lost: LostEvents | None = None
 
@@ -254,7 +251,8 @@ class LossReader:
         if config.relay.on_database_change != "reanchor":
             return
         if self._store is None:
-            if not self._topics(config).facts([parked_topic_name(config.app, self._journal)]):
+            topics = self._context(config).topics
+            if not topics.facts([parked_topic_name(config.app, self._journal)]):
                 return
             self._store = parked_store(config, self._journal, 0)
         self.lost = LostEvents.from_notes(self._store.follow().notes)

@@ -8,8 +8,9 @@ from bridge.config import Config
 from bridge.core.relay.effects import Failed
 from bridge.demo.mock_cluster import MockCluster
 from bridge.envelope.records import OutboundRecord
+from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.client.brokers import Brokers
-from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.audit.topics import read_records
 
 CONFIG = Config.model_validate(
     {

@@ -8,6 +8,7 @@ from bridge.config.url_file import UrlFile
 from bridge.errors import BridgeError
 from bridge.journals.registry import open_installer
 from bridge.ops.audit.sources import open_source
+from bridge.ops.context import JournalContext
 from bridge.projections import SqlStore
 
 __all__ = [
@@ -76,7 +77,7 @@ def counter(url):
 
 
 def verify(url):
-    with closing(open_source(_config(url), "orders", None)) as source:
+    with closing(open_source(JournalContext(_config(url), "orders"), None)) as source:
         list(source.rows())
 
 

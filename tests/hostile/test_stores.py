@@ -13,8 +13,7 @@ from bridge.config import load_config
 from bridge.core.model.discovery_stats import DiscoveryStats
 from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import UnavailableError
-from bridge.kafka.factory import kafka_topics
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.context import JournalContext
 from tests.hostile.checker import check
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record
@@ -132,13 +131,13 @@ class _Run:
     def _await_more(self, relay: Relay, count: Callable[[DiscoveryStats], int]) -> None:
         """Let a relay live until it has committed a cursor in which a count has risen."""
         config = load_config(self.bridge.config, {})
-        topics, [journal] = kafka_topics(config), config.journals
+        context = JournalContext(config, *config.journals)
         seen: set[int] = set()
 
         def has_risen() -> bool:
             relay.check_alive()
             with suppress(UnavailableError):  # a new topic, or the last relay's open transaction
-                places = [one.cursor.position for one in read_cursors(config, journal, topics)]
+                places = [one.cursor.position for one in context.cursors()]
                 seen.add(sum(count(p.tally) for p in places if isinstance(p, WatermarkPosition)))
             return len(seen) > 1
 

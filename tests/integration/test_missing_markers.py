@@ -7,8 +7,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from bridge.config import load_config
 from bridge.core.relay.manifest import Contents
 from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
-from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.relay.factory import assemble_relay
 from bridge.relay.shard.transactions import writer
@@ -103,7 +103,7 @@ def test_a_cursor_without_its_marker_counts_in_a_shared_topic(stage, omit_marker
 def test_a_command_recovers_before_it_replaces_the_cursor(stage, omit_marker):
     omit_marker(stage.topic(), TAG_TOPIC_CONFIG)
     config = load_config(stage.bridge.config, {})
-    commit_fenced(config, "orders", 0, brokers_of(config), lambda cursor: cursor)
+    commit_fenced(JournalContext(config, "orders"), 0, lambda cursor: cursor)
     _judge(stage)
 
 

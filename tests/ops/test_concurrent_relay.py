@@ -6,22 +6,22 @@ from typing import Any
 import pytest
 
 from bridge.kafka.state.cursors import CommittedCursor
-from bridge.ops.cursors import show as cursors
+from bridge.ops.context import JournalContext
 from tests.ops.shop import Shop
 
 pytestmark = pytest.mark.parametrize("command", ["status", "check --connect"])
 
 
 def _after_cursors_are_read(monkeypatch: pytest.MonkeyPatch, happens: Callable[[], None]) -> None:
-    read = cursors.read_cursors
+    read = JournalContext.cursors
 
     def outrun(*arguments: Any) -> list[CommittedCursor]:
-        monkeypatch.setattr(cursors, "read_cursors", read)
+        monkeypatch.setattr(JournalContext, "cursors", read)
         found = read(*arguments)
         happens()
         return found
 
-    monkeypatch.setattr(cursors, "read_cursors", outrun)
+    monkeypatch.setattr(JournalContext, "cursors", outrun)
 
 
 def test_the_first_records_are_no_sign_of_a_lost_cursor(

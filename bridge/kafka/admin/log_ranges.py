@@ -1,6 +1,6 @@
 """Reads the offset ranges and leader epochs of partitions, and detects log truncation."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
@@ -12,7 +12,7 @@ from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 
-__all__ = ["LogRange", "LogRangeReader"]
+__all__ = ["LogRange", "LogRangeReader", "read_offset_ranges"]
 
 
 _VALIDATION_S = 10.0
@@ -99,3 +99,15 @@ class LogRangeReader:
             return self._offsets.of(list(partitions), *edges)
         except KafkaException as e:
             raise to_bridge_error(e, "listing partition offsets") from e
+
+
+def read_offset_ranges(
+    settings: KafkaSettings, partitions: Mapping[str, int]
+) -> dict[PartitionId, tuple[int, int]]:
+    """Return the current offset range of each partition, including open transactions.
+
+    Args:
+        partitions: the partition count of each topic.
+    """
+    ids = [(name, p) for name, count in partitions.items() for p in range(count)]
+    return {at: (log.start, log.end) for at, log in LogRangeReader(settings).ranges(ids).items()}

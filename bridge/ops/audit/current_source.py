@@ -7,11 +7,11 @@ they go on, so a cursor that was read some time ago may be too old.
 from collections.abc import Callable
 from typing import TypeVar
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import BridgeError
 from bridge.journals.ports.verify import VerifySource
 from bridge.ops.audit.sources import open_source
+from bridge.ops.context import JournalContext
 
 __all__ = ["open_current_source"]
 
@@ -22,8 +22,7 @@ _RETRIES = 10
 
 
 def open_current_source(
-    config: Config,
-    name: str,
+    context: JournalContext,
     state: State,
     read_again: Callable[[], State],
     cursor_of: Callable[[State], Cursor | None],
@@ -37,11 +36,11 @@ def open_current_source(
     """
     for _ in range(_RETRIES):
         try:
-            return state, open_source(config, name, cursor_of(state), contents=contents)
+            return state, open_source(context, cursor_of(state), contents=contents)
         except BridgeError as e:
             if e.code != "log-lost":
                 raise
             failed, state = state, read_again()
             if cursor_of(state) == cursor_of(failed):
                 raise
-    return state, open_source(config, name, cursor_of(state), contents=contents)
+    return state, open_source(context, cursor_of(state), contents=contents)

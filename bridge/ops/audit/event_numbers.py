@@ -3,19 +3,15 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.envelope.digest import stored_digests
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.user_headers import header_name, with_user_headers
-from bridge.kafka.admin.topics import dead_letter_topic_name
-from bridge.kafka.client.brokers import Brokers
-from bridge.kafka.factory import cut_over_of, read_parked, topic_names
 from bridge.layouts import reference
-from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.audit.topics import read_records
+from bridge.ops.context import JournalContext
 
 __all__ = ["EventIdentity", "EventNumbers"]
 
@@ -52,12 +48,11 @@ class EventIdentity(NamedTuple):
 class EventNumbers(TempDatabase):
     """An on-disk index of the events of a journal whose relay numbers them."""
 
-    def __init__(self, config: Config, journal: str) -> None:
+    def __init__(self, context: JournalContext) -> None:
         super().__init__(_TABLES)
-        self._config = config
-        self._journal = journal
-        self._names = topic_names(config, journal)
-        identity = config.journals[journal].effective_layout.identity
+        self._context = context
+        self._names = context.names
+        identity = context.journal.effective_layout.identity
         self._header = header_name(reference(identity or "").header)
 
     def identity_of(self, row: JournalRow) -> EventIdentity:
@@ -80,20 +75,18 @@ class EventNumbers(TempDatabase):
             ),
         )
 
-    def add_published(self, brokers: Brokers, topics: Iterable[str]) -> None:
+    def add_published(self, topics: Iterable[str]) -> None:
         """Add the records and dead letters, and the events that a cut-over has left to Debezium.
 
         Raises:
             BridgeError: the brokers cannot be read.
         """
-        config, journal = self._config, self._journal
-        is_debezium = config.records_of(journal).format == "debezium"
-        notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
-        cut_over = cut_over_of(config, journal, notes)
-        own = own_source(config, journal) if cut_over else None
-        self._add_topics(brokers, topics, ID_HEADER if is_debezium else self._header, _RECORD, own)
-        letters = dead_letter_topic_name(config.app, journal)
-        self._add_topics(brokers, [letters], self._header, _LETTER)
+        context = self._context
+        is_debezium = context.config.records_of(context.name).format == "debezium"
+        cut_over = context.cut_over(context.ledger().notes)
+        own = context.source if cut_over else None
+        self._add_topics(topics, ID_HEADER if is_debezium else self._header, _RECORD, own)
+        self._add_topics([context.dead_letter_topic], self._header, _LETTER)
         if cut_over:
             left = cut_over.events()
             self._insert(
@@ -118,16 +111,10 @@ class EventNumbers(TempDatabase):
         return bool(self._rows(_IS_PUBLISHED, (*self.identity_of(row), topic)))
 
     def _add_topics(
-        self,
-        brokers: Brokers,
-        names: Iterable[str],
-        header: str,
-        source: int,
-        own: bytes | None = None,
+        self, names: Iterable[str], header: str, source: int, own: bytes | None = None
     ) -> None:
-        counts = {name: facts.partitions for name, facts in brokers.topics.facts(names).items()}
-        spans = read_offset_ranges(brokers.settings, counts)
-        records = read_records(brokers.settings, spans, parts=True, id_header=header, source=own)
+        settings, spans = self._context.brokers.settings, self._context.whole_topics(names)
+        records = read_records(settings, spans, parts=True, id_header=header, source=own)
         self._insert(
             _ADD,
             (

@@ -4,17 +4,16 @@ import time
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, Page
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.registry import open_journal
 from bridge.layouts import reference
 from bridge.logs import get_logger
+from bridge.ops.context import JournalContext
 
-__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "own_source", "rows_from"]
+__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "rows_from"]
 
 _log = get_logger("bridge.relay")
 
@@ -23,11 +22,11 @@ STALL_PAUSE_S = 0.1
 
 
 def rows_from(
-    config: Config, name: str, start: Cursor
+    context: JournalContext, start: Cursor
 ) -> Generator[tuple[JournalRow, bool], None, None]:
     """Yield each row after the cursor, and whether it belongs to the backfill."""
     _log.info("reading_journal")
-    journal = open_journal(config, name, config.relay.page_limits, writes_checkpoint=False)
+    journal = context.open_reader()
     with closing(journal):
         position = journal.attach(start).position
         for page in all_pages(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
@@ -57,22 +56,18 @@ def all_pages(
         stalled = page.stalled
 
 
-def id_column(config: Config, name: str) -> str:
+def id_column(context: JournalContext) -> str:
     """Return the name under which a row's metadata has the value of Debezium's header ``id``."""
-    records = config.records_of(name)
+    records = context.config.records_of(context.name)
     if records.format == "debezium":
         return records.debezium.id_column
-    return reference(config.journals[name].effective_layout.event_id or ID_HEADER).header
+    return reference(context.journal.effective_layout.event_id or ID_HEADER).header
 
 
-def id_header(config: Config, name: str) -> str:
+def id_header(context: JournalContext) -> str:
     """Return the header in which the relay publishes that value."""
-    return ID_HEADER if config.records_of(name).format == "debezium" else id_column(config, name)
-
-
-def own_source(config: Config, name: str) -> bytes:
-    """Return the ``ce_source`` of the journal's records, as a header's value."""
-    return config.source_of(name).encode()
+    is_debezium = context.config.records_of(context.name).format == "debezium"
+    return ID_HEADER if is_debezium else id_column(context)
 
 
 def event_id_of(row: JournalRow, column: str) -> int | None:

@@ -10,19 +10,16 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import groupby, islice
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.numbering import last_number
 from bridge.envelope.cut_over import CutOver
 from bridge.errors import OperatorError
-from bridge.kafka.admin.topics import dead_letter_topic_name
-from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, own_source, rows_from
+from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, rows_from
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.audit.topics import TopicRecord, read_records
+from bridge.ops.context import JournalContext
 
 __all__ = ["read_journal_records"]
 
@@ -37,9 +34,7 @@ _ATTEMPTS = 5
 
 
 def read_journal_records(
-    config: Config,
-    journal: str,
-    brokers: Brokers,
+    context: JournalContext,
     cut_over: CutOver | None,
     spans: OffsetRanges,
     *,
@@ -56,12 +51,12 @@ def read_journal_records(
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    read = partial(read_records, brokers.settings, spans, wants, progress, parts=parts)
+    read = partial(read_records, context.brokers.settings, spans, wants, progress, parts=parts)
     if cut_over is None:
         yield from read()
         return
-    records = read(id_header=id_header(config, journal), source=own_source(config, journal))
-    with _LaterRecords(config, journal, brokers, cut_over, spans, start) as later:
+    records = read(id_header=id_header(context), source=context.source)
+    with _LaterRecords(context, cut_over, spans, start) as later:
         yield from later.classified(records)
 
 
@@ -70,17 +65,13 @@ class _LaterRecords(TempDatabase):
 
     def __init__(
         self,
-        config: Config,
-        journal: str,
-        brokers: Brokers,
+        context: JournalContext,
         cut_over: CutOver,
         spans: OffsetRanges,
         start: Cursor | None,
     ) -> None:
         super().__init__(_TABLES)
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers
+        self._context = context
         self._cut_over = cut_over
         self._spans = spans
         self._start = start
@@ -115,11 +106,10 @@ class _LaterRecords(TempDatabase):
         self._add_ids(event.event_id for event in self._cut_over.events())
 
     def _add_unpublished(self) -> None:
-        config, journal = self._config, self._journal
-        column, cursor = id_column(config, journal), self._cursor()
+        column, cursor = id_column(self._context), self._cursor()
         for attempts_left in reversed(range(_ATTEMPTS)):
             try:
-                rows = rows_from(config, journal, cursor) if cursor else ()
+                rows = rows_from(self._context, cursor) if cursor else ()
                 self._add_ids(event_id_of(row, column) for row, _ in rows)
             except OperatorError:
                 failed, cursor = cursor, self._cursor()
@@ -131,27 +121,22 @@ class _LaterRecords(TempDatabase):
     def _cursor(self) -> Cursor | None:
         if self._start is not None:
             return self._start
-        found = read_cursors(self._config, self._journal, self._brokers.topics)
-        cursors = [one.cursor for one in found]
-        if self._config.journals[self._journal].capabilities.numbers_events:
+        cursors = [one.cursor for one in self._context.cursors()]
+        if self._context.journal.capabilities.numbers_events:
             return min(cursors, key=lambda cursor: last_number(cursor.position), default=None)
         return furthest_behind(cursors)
 
     def _add_published(self) -> None:
         """Add the relay's records above the spans, and all dead letters."""
-        config, journal, settings = self._config, self._journal, self._brokers.settings
-        letters = dead_letter_topic_name(config.app, journal)
+        settings, letters = self._context.brokers.settings, self._context.dead_letter_topic
         for names, header in (
-            ({topic for topic, _ in self._spans}, id_header(config, journal)),
-            ({letters}, id_column(config, journal)),
+            ({topic for topic, _ in self._spans}, id_header(self._context)),
+            ({letters}, id_column(self._context)),
         ):
-            counts = {n: facts.partitions for n, facts in self._brokers.topics.facts(names).items()}
             spans = {
                 at: (max(begin, self._spans.get(at, (0, 0))[1]), end)
-                for at, (begin, end) in read_offset_ranges(settings, counts).items()
+                for at, (begin, end) in self._context.whole_topics(names).items()
                 if at in self._spans or at[0] == letters
             }
-            found = read_records(
-                settings, spans, id_header=header, source=own_source(config, journal)
-            )
+            found = read_records(settings, spans, id_header=header, source=self._context.source)
             self._add_ids(one.event_id for one in found if not one.is_foreign)

@@ -3,16 +3,15 @@
 from contextlib import closing
 from datetime import UTC, datetime
 
-from bridge.config import Config
 from bridge.envelope.given_up import LossCause, Losses, noted_losses
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.losses import RecordsLosses
-from bridge.journals.registry import open_health
+from bridge.ops.context import JournalContext
 
 __all__ = ["describe_losses", "known_losses"]
 
 
-def known_losses(config: Config, journal: str, ledger: ParkedLedger) -> Losses:
+def known_losses(context: JournalContext, ledger: ParkedLedger) -> Losses:
     """Return the losses that the parked topic and the database record.
 
     Raises:
@@ -21,11 +20,11 @@ def known_losses(config: Config, journal: str, ledger: ParkedLedger) -> Losses:
     found: dict[LossCause, int | None] = {**noted_losses(ledger.notes)}
     if ledger.discarded:
         found[LossCause.DISCARDED] = max(one.requested_at_ms for one in ledger.discarded.values())
-    settings = config.journals[journal]
+    settings = context.journal
     reads_log = settings.capabilities.reads_log
     if not reads_log and settings.install not in ("outbox", "columns"):
         return found
-    with closing(open_health(config, journal)) as health:
+    with closing(context.open_health()) as health:
         if not isinstance(health, RecordsLosses):
             return found
         recorded = health.recorded_losses(has_trigger=not reads_log)

@@ -8,21 +8,18 @@ row without a number was lost, or is older than the journal's start.
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import replace
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition
 from bridge.envelope.cut_over import event_id_digest
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, VerifySource, source_event
 from bridge.journals.shared.verify_digests import RowContent
-from bridge.kafka.client.brokers import brokers_of
 from bridge.ops.audit.event_numbers import EventIdentity, EventNumbers
 from bridge.ops.audit.journal_rows import rows_from
+from bridge.ops.audit.journal_topics import journal_topics
 from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.cursors.show import journal_topics, read_cursors
-from bridge.ops.verify.report import Example
+from bridge.ops.context import JournalContext
 
 __all__ = ["NumberedSource"]
 
@@ -45,20 +42,18 @@ class NumberedSource(TempDatabase):
 
     has_outbox = False
 
-    def __init__(
-        self, config: Config, journal: str, table: VerifySource, cursor: Cursor | None
-    ) -> None:
+    def __init__(self, context: JournalContext, table: VerifySource, cursor: Cursor | None) -> None:
         super().__init__(_TABLES)
         # Shards read a backfill independently, and the slowest one is not known.
         in_log = cursor is not None and not isinstance(cursor.position, BackfillPosition)
         self._published = last_number(cursor.position) if cursor and in_log else 0
-        self._numbers = EventNumbers(config, journal)
+        self._numbers = EventNumbers(context)
         with ExitStack() as on_failure:
             on_failure.callback(self.close)
             with closing(table):
                 rows = ((row[0], row.event_id, _packed(row)) for row in table.rows())
                 self._insert("INSERT INTO rows VALUES (?, ?, ?)", rows)
-            self._has_started = self._find_numbers(config, journal)
+            self._has_started = self._find_numbers(context)
             on_failure.pop_all()
 
     def rows(self) -> Iterator[SourceEvent]:
@@ -83,29 +78,27 @@ class NumberedSource(TempDatabase):
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:  # noqa: ARG002
         return iter(())
 
-    def named(self, example: Example) -> Example:
-        """Return a finding about a row without a number with its event id instead."""
-        if example.sequence_nr is None or example.sequence_nr > _UNKNOWN:
-            return example
+    def unnumbered_id(self, sequence_nr: int | None) -> str | None:
+        """Return the event id of the row that has this in place of a number, if one does."""
+        if sequence_nr is None or sequence_nr > _UNKNOWN:
+            return None
         query = "SELECT event_id FROM rows WHERE rowid = ?"
-        [(event_id,)] = self._rows(query, (_UNKNOWN - example.sequence_nr,))
-        detail = "; ".join(filter(None, [f"event id {event_id!r}", example.detail]))
-        return replace(example, sequence_nr=None, detail=detail)
+        [(event_id,)] = self._rows(query, (_UNKNOWN - sequence_nr,))
+        return str(event_id)
 
     def close(self) -> None:
         self._numbers.close()
         super().close()
 
-    def _find_numbers(self, config: Config, journal: str) -> bool:
+    def _find_numbers(self, context: JournalContext) -> bool:
         """Index the pending and the published events; return whether a relay has ever run."""
-        brokers = brokers_of(config)
         if not self._rows("SELECT 1 FROM rows LIMIT 1"):
             return True
-        cursors = [one.cursor for one in read_cursors(config, journal, brokers.topics)]
+        cursors = [one.cursor for one in context.cursors()]
         if cursors:
             slowest = min(cursors, key=lambda cursor: last_number(cursor.position))
-            self._numbers.add_rows(row for row, _ in rows_from(config, journal, slowest))
-            self._numbers.add_published(brokers, journal_topics(config, journal, brokers.topics))
+            self._numbers.add_rows(row for row, _ in rows_from(context, slowest))
+            self._numbers.add_published(journal_topics(context))
         return bool(cursors)
 
     def _numbered(self, rowid: int, pid: bytes, event_id: str, packed: str) -> SourceEvent:

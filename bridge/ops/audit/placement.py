@@ -4,7 +4,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import lru_cache, partial
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.partitioners import KEY_HASHES, partition_by
@@ -12,6 +11,7 @@ from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.debezium import DebeziumFormat
 from bridge.envelope.records import TopicFacts
 from bridge.kafka.record_formats import debezium_format, schema_ids_of
+from bridge.ops.context import JournalContext
 
 __all__ = ["Placement", "grown_topics"]
 
@@ -43,19 +43,18 @@ class Placement:
 
     def __init__(
         self,
-        config: Config,
-        journal: str,
+        context: JournalContext,
         counts: Mapping[str, int],
         grown: Mapping[str, PartitionHistory] | None = None,
     ) -> None:
         self._grown = grown or {}
         self._counts = counts
-        records = config.records_of(journal)
+        records = context.config.records_of(context.name)
         self.keys_are_ids = (
             records.format != "debezium" or records.debezium.key_converter == "string"
         )
-        self._format = None if self.keys_are_ids else _key_format(config, journal, counts)
-        key_hash = KEY_HASHES[config.topics_of(journal).partitioner]
+        self._format = None if self.keys_are_ids else _key_format(context, counts)
+        key_hash = KEY_HASHES[context.config.topics_of(context.name).partitioner]
         self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(
             partial(partition_by, key_hash)
         )
@@ -91,10 +90,10 @@ class Placement:
         return {self._partition_of(key, count) for count in self.counts(topic)}
 
 
-def _key_format(config: Config, journal: str, topics: Collection[str]) -> DebeziumFormat:
+def _key_format(context: JournalContext, topics: Collection[str]) -> DebeziumFormat:
     """Return the format, with the ids of the topics' key schemas looked up already."""
-    schema_ids = schema_ids_of(config, journal, read_only=True)
-    record_format = debezium_format(config, journal, schema_ids)
+    schema_ids = schema_ids_of(context.config, context.name, read_only=True)
+    record_format = debezium_format(context.config, context.name, schema_ids)
     if schema_ids:
         with closing(schema_ids):
             for topic in topics:

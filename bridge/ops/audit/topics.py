@@ -11,14 +11,13 @@ from bridge.envelope.headers import FORMAT_HEADER
 from bridge.envelope.placed_headers import own_headers
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify_digests import RecordContent, record_content
-from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 
-__all__ = ["TopicRecord", "read_messages", "read_offset_ranges", "read_records", "record_of"]
+__all__ = ["TopicRecord", "read_messages", "read_records", "record_of"]
 
 
 STALLED_S = 60.0
@@ -55,17 +54,6 @@ class TopicRecord(NamedTuple):
     other_key: bytes | None = None
     event_id: int | None = None
     is_foreign: bool = False
-
-
-def read_offset_ranges(settings: KafkaSettings, partitions: Mapping[str, int]) -> OffsetRanges:
-    """Return the current offset range of each partition, including open transactions.
-
-    Args:
-        partitions: the partition count of each topic.
-    """
-    ids = [(name, p) for name, count in partitions.items() for p in range(count)]
-    ranges = LogRangeReader(settings).ranges(ids)
-    return {at: (log.start, log.end) for at, log in ranges.items()}
 
 
 def read_records(

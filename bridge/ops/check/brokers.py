@@ -3,16 +3,15 @@
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from bridge.config import Config
 from bridge.errors import ConfigError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.probe import denied_acls
 from bridge.kafka.acl.required import Acl, Resource, required_acls
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.settings import TRANSACTION_TIMEOUT_MS
-from bridge.kafka.factory import kafka_settings, topic_names
 from bridge.kafka.produce.choice import choose_publisher, librdkafka_reason
 from bridge.ops.check.result import CheckResult
+from bridge.ops.context import JournalContext
 
 __all__ = ["ABOUT", "broker_problems", "check_acls", "check_brokers", "check_publisher"]
 
@@ -82,13 +81,16 @@ def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckR
         yield CheckResult("error", ABOUT, what, "raise it")
 
 
-def check_publisher(config: Config, journal: str) -> Iterator[CheckResult]:
+def check_publisher(context: JournalContext) -> Iterator[CheckResult]:
     """Connect the publisher that the relay will choose, as a standby does: it fences no relay."""
-    settings, wanted = kafka_settings(config), config.kafka.publisher
+    settings, wanted = context.brokers.settings, context.config.kafka.publisher
     kind, reason = choose_publisher(wanted, settings)
     if reason != librdkafka_reason(wanted, settings):  # the offline check has named the other
-        yield CheckResult("ok", f"journal {journal}", f"publisher librdkafka instead: {reason}")
-    name, topic = f"{config.app}--{journal}--0", cursor_topic_name(config.app, journal)
+        yield CheckResult(
+            "ok", f"journal {context.name}", f"publisher librdkafka instead: {reason}"
+        )
+    app = context.config.app
+    name, topic = f"{app}--{context.name}--0", cursor_topic_name(app, context.name)
     publisher = kind(settings, name, topic, 0, b"")
     try:
         publisher.warm(_BATCH_BYTES)
@@ -97,7 +99,7 @@ def check_publisher(config: Config, journal: str) -> Iterator[CheckResult]:
 
 
 def check_acls(
-    config: Config, journal: str, tag_topics: Collection[str], existing: Collection[str]
+    context: JournalContext, tag_topics: Collection[str], existing: Collection[str]
 ) -> Iterator[CheckResult]:
     """Yield an error for each ACL that the relay lacks, and a warning for those it can run without.
 
@@ -105,10 +107,12 @@ def check_acls(
         tag_topics: the topics of the tags found in the journal.
         existing: the topics that the principal can see.
     """
-    about = f"journal {journal}"
-    tests = dict(_tests(config, journal, tag_topics, existing))
+    about = f"journal {context.name}"
+    tests = dict(_tests(context, tag_topics, existing))
     try:
-        denied = denied_acls(kafka_settings(config), tests, f"{config.app}--{journal}--0")
+        denied = denied_acls(
+            context.brokers.settings, tests, f"{context.config.app}--{context.name}--0"
+        )
     except ConfigError as e:
         yield CheckResult("warning", about, f"ACLs were not tested: {e.what}", e.hint)
         return
@@ -121,17 +125,17 @@ def check_acls(
 
 
 def _tests(
-    config: Config, journal: str, tag_topics: Collection[str], existing: Collection[str]
+    context: JournalContext, tag_topics: Collection[str], existing: Collection[str]
 ) -> Iterator[tuple[Acl, str | None]]:
     """Yield each ACL to probe with its warning text, or with None if the relay requires it."""
-    names = topic_names(config, journal)
-    for acl in required_acls(config, [journal], ["relay", "projections"]):
+    names = context.names
+    for acl in required_acls(context.config, [context.name], ["relay", "projections"]):
         resource, operation = acl
         missing = f"ACL {operation} on {resource} is missing"
         if resource.type == "cluster":
             continue  # covered by the broker check
         if resource.type == "transactionalId":
-            for shard in range(config.relay.shards):
+            for shard in range(context.config.relay.shards):
                 yield Acl(Resource(resource.type, f"{resource.name}{shard}"), operation), None
         elif resource.type == "group" and resource.prefixed:
             sample = Resource("group", resource.name + _SAMPLE)

@@ -10,19 +10,18 @@ from bridge.envelope.records import TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.registry import open_installer, open_outbox_table
+from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.witness import REANCHOR
 from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
 from bridge.kafka.admin.topic_risks import topic_risks
 from bridge.kafka.admin.topics import (
-    KafkaTopics,
     cursor_topic_name,
     dead_letter_topic_name,
     heads_topic_name,
     parked_topic_name,
 )
-from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import kafka_topics, routing_of, topic_names
+from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.factory import kafka_settings, kafka_topics, routing_of
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.check import brokers as broker_checks
 from bridge.ops.check.brokers import check_acls, check_publisher
@@ -35,6 +34,7 @@ from bridge.ops.check.topics import (
     check_known_topics,
     check_tag_topic,
 )
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
 from bridge.ops.placement import placement
 from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
@@ -58,62 +58,62 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
     Args:
         now_ms: the current time, which event times are compared with.
     """
-    topics = kafka_topics(config)
-    brokers = list(catch_errors(broker_checks.ABOUT, broker_checks.check_brokers(topics)))
+    cluster = Brokers(kafka_settings(config), kafka_topics(config))
+    brokers = list(catch_errors(broker_checks.ABOUT, broker_checks.check_brokers(cluster.topics)))
     yield from brokers
     # An error has a code if it aborted the check: an outage or a refused connection.
     reachable = not any(check.level == "error" and check.code for check in brokers)
     if any(config.records_of(name).uses_registry for name in journals):
         yield from catch_errors("schema registry", check_registry(config))
     for name in journals:
-        about = f"journal {name}"
-        database = list(catch_errors(about, _check_database(config, name)))
+        about, context = f"journal {name}", JournalContext(config, name, cluster)
+        database = list(catch_errors(about, _check_database(context)))
         yield from database
         if reachable and not any(check.level == "error" for check in database):
-            yield from catch_errors(about, _JournalTopics(config, name, topics, now_ms).check())
+            yield from catch_errors(about, _JournalTopics(context, now_ms).check())
 
 
-def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
-    about = f"journal {name}"
-    installer = open_installer(config, name)
+def _check_database(context: JournalContext) -> Iterator[CheckResult]:
+    about = f"journal {context.name}"
+    installer = context.open_installer()
     inspection = installer.inspect()
     yield from (result_of_finding(about, finding) for finding in inspection.findings)
     if any(finding.severity == "error" for finding in inspection.findings):
         return
     yield CheckResult("ok", about, "the database is reachable and prepared")
-    if where := placement(config.journals[name], installer):
+    if where := placement(context.journal, installer):
         yield CheckResult("ok", about, where)
-    if config.journals[name].delete_after_ms is not None:
-        yield from catch_errors(about, _check_clean_up(config, name))
+    if context.journal.delete_after_ms is not None:
+        yield from catch_errors(about, _check_clean_up(context))
     if bypassed := installer.bypassed(BYPASSED_LIMIT):
-        found = bypassed_finding(config, name, bypassed)
+        found = bypassed_finding(context, bypassed)
         yield CheckResult(found.severity, about, found.what, found.hint)
 
 
-def _check_clean_up(config: Config, name: str) -> Iterator[CheckResult]:
-    with closing(open_outbox_table(config, name)) as table:
+def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
+    with closing(open_outbox_table(context.config, context.name)) as table:
         table.delete(table.old_rows((), 0).rows, ())
-    yield CheckResult("ok", f"journal {name}", "published rows can be deleted from its table")
+    yield CheckResult(
+        "ok", f"journal {context.name}", "published rows can be deleted from its table"
+    )
 
 
 class _JournalTopics:
     """Checks the cursors and topics of a journal against its database."""
 
-    def __init__(self, config: Config, name: str, topics: KafkaTopics, now_ms: int) -> None:
-        self._config = config
-        self._name = name
-        self._about = f"journal {name}"
-        self._topics = topics
-        self._names = topic_names(config, name)
+    def __init__(self, context: JournalContext, now_ms: int) -> None:
+        self._context = context
+        self._about = f"journal {context.name}"
+        self._names = context.names
         self._now_ms = now_ms
-        self._count_brokers = cache(topics.broker_count)
+        self._count_brokers = cache(context.topics.broker_count)
 
     def check(self) -> Iterator[CheckResult]:
-        with closing(open_journal_health(self._config, self._name, self._topics)) as health:
-            tags = health.tags(TAG_ROWS, 10 * self._config.topics.max_topics)
+        with closing(open_journal_health(self._context)) as health:
+            tags = health.tags(TAG_ROWS, 10 * self._context.config.topics.max_topics)
             tag_topics = set(self._names.of_tags(tuple(tags)))
-            yield from check_publisher(self._config, self._name)
-            acls = list(check_acls(self._config, self._name, tag_topics, self._topics.existing()))
+            yield from check_publisher(self._context)
+            acls = list(check_acls(self._context, tag_topics, self._context.topics.existing()))
             yield from acls
             if any(check.level == "error" for check in acls):
                 return  # the checks below would only fail for the same reason
@@ -121,7 +121,7 @@ class _JournalTopics:
             yield from self._check_standbys(health)
             yield from self._check_internal_topics()
             try:
-                found = read_cursors_or_fail(self._config, self._name, self._topics)
+                found = read_cursors_or_fail(self._context)
             except OperatorError as e:
                 yield result_of_error(self._about, e)
                 return
@@ -131,8 +131,8 @@ class _JournalTopics:
             yield from self._check_tag_topics(cursor, health, tag_topics)
 
     def _check_retained_wal(self, health: JournalHealth) -> Iterator[CheckResult]:
-        kept, limit = health.kept_log(), self._config.journals[self._name].kept_log_max_bytes
-        for what, hint in retained_wal_problems(self._name, kept, limit) if kept else ():
+        kept, limit = health.kept_log(), self._context.journal.kept_log_max_bytes
+        for what, hint in retained_wal_problems(self._context.name, kept, limit) if kept else ():
             yield CheckResult("warning", self._about, what, hint)
 
     def _check_standbys(self, health: JournalHealth) -> Iterator[CheckResult]:
@@ -144,23 +144,23 @@ class _JournalTopics:
                 yield CheckResult("warning", self._about, what, SWITCHOVER_HINT)
 
     def _check_internal_topics(self) -> Iterator[CheckResult]:
-        app, name = self._config.app, self._name
+        app, name = self._context.config.app, self._context.name
         compacted = {
             cursor_topic_name(app, name): "cursor",
             parked_topic_name(app, name): "parked entity",
         }
-        if not self._config.journals[name].capabilities.has_commit_order:
+        if not self._context.journal.capabilities.has_commit_order:
             compacted[heads_topic_name(app, name)] = "published head"
         dead_letters = dead_letter_topic_name(app, name)
-        found = self._topics.facts_and_settings([*compacted, dead_letters])
-        shards, defaults = self._config.relay.shards, self._topics.defaults
+        found = self._context.topics.facts_and_settings([*compacted, dead_letters])
+        shards, defaults = self._context.config.relay.shards, self._context.topics.defaults
         for topic, kind in compacted.items():
             if topic in found:
                 results = check_compacted_topic(self._about, kind, *found[topic], shards)
                 yield from self._with_risks(found[topic][0], results)
             else:
                 yield from self._check_creation(topic, shards, defaults.compacted_settings)
-        copies = self._config.journals[name].capabilities.numbers_events
+        copies = self._context.journal.capabilities.numbers_events
         if dead_letters in found:
             facts, _ = found[dead_letters]
             usable = [CheckResult("ok", self._about, f"dead-letter topic {dead_letters}")]
@@ -181,9 +181,9 @@ class _JournalTopics:
     def _check_creation(
         self, topic: str, partitions: int, settings: Mapping[str, str]
     ) -> Iterator[CheckResult]:
-        if not self._topics.defaults.create:
+        if not self._context.topics.defaults.create:
             yield result_of_error(self._about, missing_topic(topic))
-        elif refused := self._topics.refused_tuning(topic, partitions, settings):
+        elif refused := self._context.topics.refused_tuning(topic, partitions, settings):
             what = f"the cluster refuses {', '.join(refused)} for topic {topic}"
             hint = "the relay will use the cluster's defaults, and warn if they can lose records"
             yield CheckResult("warning", self._about, what, hint)
@@ -195,40 +195,40 @@ class _JournalTopics:
             yield from catch_errors(self._about, self._check_first_start())
             return
         yield from catch_errors(self._about, self._check_start(found[0].cursor))
-        shards = self._config.relay.shards
+        shards = self._context.config.relay.shards
         if any(one.cursor.shards != shards for one in found):
             what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
             hint = "set relay.shards to that, or change it with `bridge cursors reshard`"
             yield CheckResult("error", self._about, what, hint)
-        problems = (
-            identity_mismatch(self._config, self._name, health, one.cursor) for one in found
-        )
+        problems = (identity_mismatch(self._context, health, one.cursor) for one in found)
         problem = next((one for one in problems if one is not None), None)
         if problem is not None:
             yield CheckResult("error", self._about, problem, REANCHOR)
             return
         yield CheckResult("ok", self._about, "the database matches the cursor")
-        if refusal := id_reuse_problem(self._config, self._name, health, found[0].cursor):
+        if refusal := id_reuse_problem(self._context, health, found[0].cursor):
             yield result_of_error(self._about, refusal)
 
     def _check_first_start(self) -> Iterator[CheckResult]:
-        require_first_cursor(self._config, self._name)
-        start = self._config.journals[self._name].start
+        require_first_cursor(self._context.config, self._context.name)
+        start = self._context.journal.start
         yield CheckResult("ok", self._about, f"no cursor: the relay will start at: {start}")
 
     def _check_start(self, cursor: Cursor) -> Iterator[CheckResult]:
-        if ignored := ignored_start(self._config, self._name, cursor):
+        if ignored := ignored_start(self._context.config, self._context.name, cursor):
             yield CheckResult("warning", self._about, ignored.what, ignored.hint)
 
     def _check_routing(self, found: list[CommittedCursor]) -> Iterator[CheckResult]:
         try:
             for one in found:
-                require_same_routing(one.cursor, routing_of(self._config, self._name))
+                require_same_routing(
+                    one.cursor, routing_of(self._context.config, self._context.name)
+                )
         except OperatorError as e:
             yield result_of_error(self._about, e)
 
     def _check_poller(self, topics: Iterable[TopicFacts]) -> Iterator[CheckResult]:
-        take_over = TakeOver(self._config, self._name, brokers_of(self._config))
+        take_over = TakeOver(self._context.config, self._context.name, self._context.brokers)
         if sign := take_over.running_poller(topics):
             hint = "if that was the poller, stop it: consumers get each event that it sends twice"
             yield CheckResult("warning", self._about, sign, hint)
@@ -238,20 +238,20 @@ class _JournalTopics:
     ) -> Iterator[CheckResult]:
         stored = cursor.topics if cursor else ()
         known = {topic.name for topic in stored}
-        limit = self._config.topics.max_topics
+        limit = self._context.config.topics.max_topics
         wanted = known | tag_topics
-        internal = {name for name in known if name.startswith(f"{self._config.app}--")}
+        internal = {name for name in known if name.startswith(f"{self._context.config.app}--")}
         yield from self._check_names(wanted - internal, limit)
-        found = self._topics.facts_and_settings(sorted(wanted))
+        found = self._context.topics.facts_and_settings(sorted(wanted))
         facts = {name: facts for name, (facts, _) in found.items()}
         yield from check_known_topics(self._about, stored, facts)
-        if cursor is not None and self._config.journals[self._name].replaces_poller:
+        if cursor is not None and self._context.journal.replaces_poller:
             yield from self._check_poller(facts[name] for name in sorted(facts.keys() - internal))
         yield from self._check_new_topics(sorted(tag_topics - known - found.keys()))
-        event_times = self._config.records_of(self._name).timestamp == "event"
-        waiting = unpublished_rows(self._config, self._name, health, cursor)
+        event_times = self._context.config.records_of(self._context.name).timestamp == "event"
+        waiting = unpublished_rows(self._context, health, cursor)
         for topic, settings in (found[name] for name in sorted(found.keys() - internal)):
-            if problem := uneven_partitions(topic, self._config.relay.shards):
+            if problem := uneven_partitions(topic, self._context.config.relay.shards):
                 yield CheckResult(
                     "error", self._about, problem, "recreate it with another partition count"
                 )
@@ -261,14 +261,14 @@ class _JournalTopics:
             yield from self._with_risks(topic, results)
 
     def _check_new_topics(self, names: list[str]) -> Iterator[CheckResult]:
-        defaults = self._topics.defaults
+        defaults = self._context.topics.defaults
         if defaults.create:  # all get the same settings, so one topic tests the user's
             names = names[:1] if defaults.config else []
         for name in names:
             yield from self._check_creation(name, defaults.partitions, defaults.tag_settings)
 
     def _check_names(self, wanted: set[str], limit: int) -> Iterator[CheckResult]:
-        for one, other in colliding_topics([*wanted, *self._topics.existing()]):
+        for one, other in colliding_topics([*wanted, *self._context.topics.existing()]):
             if wanted & {one, other}:
                 what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
                 hint = "give one of the tags another topic name under topics.map"

@@ -7,7 +7,8 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.routing import changes_format, routing_changes
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import routing_of, topic_names
+from bridge.kafka.factory import routing_of
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import cursors_in_use, update_cursors
 
 __all__ = ["FormatUpdater", "RoutingUpdater"]
@@ -21,11 +22,9 @@ class _Updater(ABC):
     """
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers_of(config)
+        self._context = JournalContext(config, journal, brokers_of(config))
         self._routing = routing_of(config, journal)
-        self._cursors = cursors_in_use(config, journal, self._brokers)
+        self._cursors = cursors_in_use(self._context)
 
     def run(self) -> None:
         """Commit every shard's cursor with the configured setting. Idempotent.
@@ -33,7 +32,7 @@ class _Updater(ABC):
         Raises:
             FencedError: relays are running.
         """
-        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
+        update_cursors(self._context, self._cursors, self._accepted)
 
     @abstractmethod
     def _accepted(self, cursor: Cursor) -> Cursor:
@@ -78,7 +77,7 @@ class RoutingUpdater(_Updater):
         return replace(cursor, routing=replace(self._routing, format=cursor.format), topics=topics)
 
     def _deleted_old_topics(self) -> list[str]:
-        names, internal = topic_names(self._config, self._journal), f"{self._config.app}--"
+        names, internal = self._context.names, f"{self._context.config.app}--"
         used = {topic.name for cursor in self._cursors for topic in cursor.topics}
         old = {name for name in used if not (name.startswith(internal) or names.routes_to(name))}
-        return sorted(old - self._brokers.topics.identities(old).keys())
+        return sorted(old - self._context.topics.identities(old).keys())

@@ -17,9 +17,9 @@ from bridge.kafka.admin.topic_identity import require_acceptable_topic
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import fencing, on_new_producers
-from bridge.ops.cursors.show import read_cursors
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.factory import process_name
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 
 __all__ = ["Growth", "PartitionUpdater"]
@@ -49,11 +49,9 @@ class PartitionUpdater:
     """
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers_of(config)
+        self._context = JournalContext(config, journal, brokers_of(config))
         self._parked_topic = parked_topic_name(config.app, journal)
-        self._cursors = [one.cursor for one in read_cursors(config, journal, self._brokers.topics)]
+        self._cursors = [one.cursor for one in self._context.cursors()]
         self.grown = sorted({one for cursor in self._cursors for one in self._growth(cursor)})
         changes = {cursor.resharding for cursor in self._cursors}
         for change in changes:
@@ -67,12 +65,12 @@ class PartitionUpdater:
         Raises:
             FencedError: relays are running.
         """
-        require_no_running_relays(self._config, self._journal, self._brokers)
+        self._context.require_no_running_relays()
         for cursor in self._cursors:
             yield from self._switch(Shard(cursor.shard, cursor.shards)).items()
 
     def _growth(self, cursor: Cursor) -> list[Growth]:
-        found = self._brokers.topics.facts(topic.name for topic in cursor.topics)
+        found = self._context.topics.facts(topic.name for topic in cursor.topics)
         grown = []
         for stored in cursor.topics:
             facts = found.get(stored.name)
@@ -94,12 +92,12 @@ class PartitionUpdater:
             )
 
     def _switch(self, shard: Shard) -> Mapping[str, PartitionSwitch]:
-        with fencing(self._config, self._journal, shard, self._brokers) as recovery:
+        with fencing(self._context, shard) as recovery:
             return on_new_producers(recovery, partial(self._commit, recovery))
 
     def _commit(self, recovery: TransactionRecovery) -> dict[str, PartitionSwitch] | Failed:
         """Recover first, so that no record with the old count follows the switch."""
-        tails, shard = KafkaTails(self._brokers.settings), recovery.scope.shard
+        tails, shard = KafkaTails(self._context.brokers.settings), recovery.scope.shard
         recovered = recovery.recover()
         if isinstance(recovered, Failed):
             return recovered

@@ -6,18 +6,16 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import cursor_topic_name
-from bridge.kafka.client.brokers import Brokers
-from bridge.kafka.factory import cursor_store
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.state.cursors import latest_cursors
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.ops.context import JournalContext
+from bridge.relay.factory import process_name
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of, scope_of
@@ -41,10 +39,8 @@ _PRODUCERS = 6
 
 
 def commit_fenced(
-    config: Config,
-    journal: str,
+    context: JournalContext,
     shard: int,
-    brokers: Brokers,
     change: CursorUpdate,
     records: Sequence[OutboundRecord] = (),
     *,
@@ -58,8 +54,8 @@ def commit_fenced(
     Raises:
         BridgeError: recovery has failed, or the outcome of the commit is unknown.
     """
-    owned = Shard(shard, config.relay.shards)
-    with fencing(config, journal, owned, brokers) as recovery:
+    owned = Shard(shard, context.config.relay.shards)
+    with fencing(context, owned) as recovery:
         recover = partial(recovery.recover, skip_unidentified=skip_unidentified)
         cursor, writer = change(on_new_producers(recovery, recover).cursor), recovery.writer
         if failure := writer.begin() or writer.send(records) or writer.commit(cursor):
@@ -67,18 +63,17 @@ def commit_fenced(
 
 
 @contextmanager
-def fencing(
-    config: Config, journal: str, shard: Shard, brokers: Brokers
-) -> Iterator[TransactionRecovery]:
+def fencing(context: JournalContext, shard: Shard) -> Iterator[TransactionRecovery]:
     """Provide a shard's recovery, and close its producer afterwards.
 
     A command recovers as a relay does, because its cursor replaces the last one's manifest.
     """
-    store = cursor_store(config, journal, shard.number, brokers.settings)
+    config, journal, brokers = context.config, context.name, context.brokers
+    store = context.cursor_store(shard.number)
     tails, scope = KafkaTails(brokers.settings), scope_of(config, journal, shard)
     with closing(publisher_of(config, journal, shard.number, brokers)) as publisher:
         yield TransactionRecovery(
-            publisher, store, tails, brokers.topics.facts, scope, ThreadRuntime()
+            publisher, store, tails, context.topics.facts, scope, ThreadRuntime()
         )
 
 
@@ -99,15 +94,14 @@ def on_new_producers(recovery: TransactionRecovery, attempt: Callable[[], T | Fa
             raise result.error
 
 
-def cursors_in_use(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
+def cursors_in_use(context: JournalContext) -> list[Cursor]:
     """Return the committed cursors of a journal's shards."""
-    return latest_cursors(brokers.settings, brokers.topics, cursor_topic_name(config.app, journal))
+    topic = cursor_topic_name(context.config.app, context.name)
+    return latest_cursors(context.brokers.settings, context.topics, topic)
 
 
 def update_cursors(
-    config: Config,
-    journal: str,
-    brokers: Brokers,
+    context: JournalContext,
     cursors: Iterable[Cursor],
     change: Callable[[Cursor], Cursor],
 ) -> None:
@@ -120,12 +114,12 @@ def update_cursors(
     def changed(cursor: Cursor | None) -> Cursor:
         if cursor is None:
             raise OperatorError(
-                f"journal {journal}: a cursor was deleted while this command ran",
+                f"journal {context.name}: a cursor was deleted while this command ran",
                 "run this again",
                 code="command-refused",
             )
         return replace(change(cursor), owner=process_name())
 
-    require_no_running_relays(config, journal, brokers)
+    context.require_no_running_relays()
     for cursor in cursors:
-        commit_fenced(config, journal, cursor.shard, brokers, changed)
+        commit_fenced(context, cursor.shard, changed)

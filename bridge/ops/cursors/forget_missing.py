@@ -8,12 +8,10 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import GapsPosition
 from bridge.errors import OperatorError
-from bridge.journals.ports.journal import PageLimits
-from bridge.journals.registry import open_journal
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import cursor_store
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import commit_fenced
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.factory import process_name
 
 __all__ = ["MissingIdExpirer"]
 
@@ -29,9 +27,7 @@ class MissingIdExpirer:
     """
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers_of(config)
+        self._context = JournalContext(config, journal, brokers_of(config))
         self.missing: Mapping[int, int] = {
             shard: self._position(self._cursor(shard)).missing.size
             for shard in range(config.relay.shards)
@@ -44,20 +40,20 @@ class MissingIdExpirer:
             FencedError: relays are running.
             OperatorError: the journal has unpublished rows, which may have these ids.
         """
-        require_no_running_relays(self._config, self._journal, self._brokers)
+        self._context.require_no_running_relays()
         for shard in self.missing:
             seen = self._cursor(shard)
             self._require_caught_up(seen)
             change = partial(self._without_missing, seen=seen)
-            commit_fenced(self._config, self._journal, shard, self._brokers, change)
+            commit_fenced(self._context, shard, change)
 
     def _cursor(self, shard: int) -> Cursor | None:
-        return cursor_store(self._config, self._journal, shard, self._brokers.settings).latest()
+        return self._context.cursor_store(shard).latest()
 
     def _position(self, cursor: Cursor | None) -> GapsPosition:
         if cursor is None or not isinstance(cursor.position, GapsPosition):
             raise OperatorError(
-                f"journal {self._journal}: its cursor does not track missing ids",
+                f"journal {self._context.name}: its cursor does not track missing ids",
                 "this command needs a journal with ordering gaps that a relay has published from",
                 code="command-refused",
             )
@@ -65,9 +61,7 @@ class MissingIdExpirer:
 
     def _require_caught_up(self, cursor: Cursor | None) -> None:
         position = self._position(cursor)
-        journal = open_journal(
-            self._config, self._journal, PageLimits(1, 1), cursor.shard if cursor else 0
-        )
+        journal = self._context.open_probe(cursor.shard if cursor else 0, writes_checkpoint=True)
         try:
             journal.attach(cursor)
             waits = bool(journal.read(position, settle=False).rows)
@@ -75,7 +69,8 @@ class MissingIdExpirer:
             journal.close()
         if waits:
             raise OperatorError(
-                f"journal {self._journal}: there are unpublished rows, which may have these ids",
+                f"journal {self._context.name}: there are unpublished rows, which may have "
+                "these ids",
                 "keep the writers stopped, run `bridge relay --until-caught-up`, then this again",
                 code="command-refused",
             )
@@ -83,7 +78,7 @@ class MissingIdExpirer:
     def _without_missing(self, found: Cursor | None, seen: Cursor | None) -> Cursor:
         if found is None or found != seen:
             raise OperatorError(
-                f"journal {self._journal}: its cursor changed while this command ran",
+                f"journal {self._context.name}: its cursor changed while this command ran",
                 "run this again",
                 code="command-refused",
             )

@@ -19,15 +19,14 @@ from bridge.envelope.parked_resharding import copies_for_shard, tombstones_for_m
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.ports.journal import PageLimits
-from bridge.journals.registry import open_journal
-from bridge.kafka.admin.topics import cursor_topic_name, dead_letter_topic_name, parked_topic_name
+from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import cursor_store, parked_store, routing_of
+from bridge.kafka.factory import parked_store, routing_of
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.logs import get_logger
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.factory import process_name
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingStep
 
@@ -51,10 +50,8 @@ class Resharder:
     """
 
     def __init__(self, config: Config, journal: str, shards: int) -> None:
-        self._config = config
-        self._journal = journal
+        self._context = JournalContext(config, journal, brokers_of(config))
         self._shards = shards
-        self._brokers = brokers_of(config)
         self._owner = process_name()
         self._cursor_topic = cursor_topic_name(config.app, journal)
         self._parked_topic = parked_topic_name(config.app, journal)
@@ -67,17 +64,17 @@ class Resharder:
             FencedError: relays are running.
             BridgeError: a step failed; running it again resumes there.
         """
-        require_no_running_relays(self._config, self._journal, self._brokers)
+        self._context.require_no_running_relays()
         self.plan = self._read_plan()  # the relays may have published until now
         self._require_even_topics()
         for cursor in self.plan.old.values():
-            require_same_routing(cursor, routing_of(self._config, self._journal))
+            require_same_routing(cursor, routing_of(self._context.config, self._context.name))
         if self.plan.is_done:
             return
         position = self._aligned_position() if self.plan.finished else self._align()
         for topic in (self._cursor_topic, self._parked_topic):
             if self._partitions(topic) < self._shards:
-                self._brokers.topics.grow(topic, self._shards)
+                self._context.topics.grow(topic, self._shards)
         self._move(position)
         self._finish(position)
         self.plan = self._read_plan()
@@ -90,7 +87,7 @@ class Resharder:
         step = ReshardingStep(self.plan.change, position)
         role = RelayRole(self._owner, before, until_caught_up=True, step=step)
         factory = KafkaShardFactory(
-            self._config, self._journal, self._brokers, role, ThreadRuntime()
+            self._context.config, self._context.name, self._context.brokers, role, ThreadRuntime()
         )
         factory.prepare()
         for shard in range(before):
@@ -140,47 +137,45 @@ class Resharder:
     def _commit(
         self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
     ) -> None:
-        commit_fenced(self._config, self._journal, shard, self._brokers, change, records)
+        commit_fenced(self._context, shard, change, records)
 
     def _read_plan(self) -> ReshardPlan:
         stores = map(self._store, range(self._partitions(self._cursor_topic)))
         cursors = [cursor for store in stores if (cursor := store.latest()) is not None]
         if not cursors:
             raise OperatorError(
-                f"journal {self._journal}: no relay has committed yet; nothing to reshard",
+                f"journal {self._context.name}: no relay has committed yet; nothing to reshard",
                 f"set relay.shards={self._shards}; if topic {self._cursor_topic} is there, delete "
                 "it first",
                 code="command-refused",
             )
-        return plan_reshard(self._journal, cursors, self._shards)
+        return plan_reshard(self._context.name, cursors, self._shards)
 
     def _store(self, shard: int) -> KafkaCursorStore:
-        return cursor_store(self._config, self._journal, shard, self._brokers.settings)
+        return self._context.cursor_store(shard)
 
     def _ledgers(self) -> dict[int, ParkedLedger]:
         """Return the parked state by partition."""
         shards = range(self._partitions(self._parked_topic))
-        stores = (parked_store(self._config, self._journal, shard) for shard in shards)
+        stores = (parked_store(self._context.config, self._context.name, shard) for shard in shards)
         return dict(enumerate(store.read() for store in stores))
 
     def _partitions(self, topic: str) -> int:
-        facts = self._brokers.topics.facts([topic]).get(topic)
+        facts = self._context.topics.facts([topic]).get(topic)
         return 0 if facts is None else facts.partitions
 
     def _identity(self, shard: int) -> JournalIdentity:
         """Return the database identity with this shard's witness."""
-        journal = open_journal(
-            self._config, self._journal, PageLimits(1, 1), shard, writes_checkpoint=False
-        )
+        journal = self._context.open_probe(shard)
         try:
             return journal.attach(None).identity
         finally:
             journal.close()
 
     def _require_even_topics(self) -> None:
-        dead_letters = dead_letter_topic_name(self._config.app, self._journal)
+        dead_letters = self._context.dead_letter_topic
         names = {dead_letters, *(topic.name for topic in merged_topics(self.plan))}
-        found = self._brokers.topics.facts(sorted(names - {self._parked_topic}))
+        found = self._context.topics.facts(sorted(names - {self._parked_topic}))
         for facts in found.values():
             if facts.partitions % self._shards:
                 raise SetupError(
@@ -192,7 +187,7 @@ class Resharder:
 
     def _concurrent_change(self) -> OperatorError:
         return OperatorError(
-            f"journal {self._journal}: its cursors changed while this command ran",
+            f"journal {self._context.name}: its cursors changed while this command ran",
             "make sure that no relay and no other command is running, then run it again",
             code="command-refused",
         )

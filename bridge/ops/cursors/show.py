@@ -1,103 +1,54 @@
 """Read, validate and format the last committed cursors of a journal."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from bridge.config import Config, Journal
+from bridge.config import Journal
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity, furthest_behind
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
-from bridge.kafka.admin.topic_identity import possible_tag_topics, require_empty_topics
-from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
-from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import cursor_store, topic_names
+from bridge.kafka.admin.topic_identity import require_empty_topics
 from bridge.kafka.state.cursors import CommittedCursor
+from bridge.ops.context import JournalContext
 from bridge.relay.process.takeover_check import confirmed_mismatch
 from bridge.relay.take_over import TakeOver
 
 __all__ = [
-    "are_topics_known",
     "backfills_by_id",
     "cursor_json",
     "cursor_lines",
     "identity_mismatch",
-    "journal_topics",
     "position_text",
-    "read_cursors",
     "read_cursors_or_fail",
     "slowest_cursor",
 ]
 
 
-def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[CommittedCursor]:
-    """Return the last committed cursor of each shard that has one.
-
-    Raises:
-        UnavailableError: the brokers cannot be reached.
-        OperatorError: a cursor was deleted or cannot be decoded.
-    """
-    name = cursor_topic_name(config.app, journal)
-    facts = topics.facts([name]).get(name)
-    shards = range(facts.partitions if facts else 0)
-    found = [cursor_store(config, journal, shard).latest_record() for shard in shards]
-    return [one for one in found if one is not None and one.cursor.in_use]
-
-
-def journal_topics(
-    config: Config, journal: str, topics: KafkaTopics, named: Collection[str] | None = None
-) -> list[str]:
-    """Return the existing topics that may hold a journal's events.
-
-    Where a poller's topic names match the whole cluster, these are the ones that its cursors list.
-
-    Args:
-        named: the topics that its cursors may lack; None if they are unknown.
-    """
-    names = topic_names(config, journal)
-    found = possible_tag_topics(topics, names, f"{config.app}--")
-    if not names.is_known_by_use_alone:
-        return found
-    cursors = [one.cursor for one in read_cursors(config, journal, topics)]
-    if named is None and not are_topics_known(config, cursors):
-        return found
-    used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
-    return [name for name in found if name in used]
-
-
-def are_topics_known(config: Config, cursors: Sequence[Cursor]) -> bool:
-    """Return whether the cursors list every topic in use. Those that replace lost ones do not."""
-    return len(cursors) == config.relay.shards and not any(one.resharding for one in cursors)
-
-
-def read_cursors_or_fail(
-    config: Config, journal: str, topics: KafkaTopics
-) -> list[CommittedCursor]:
+def read_cursors_or_fail(context: JournalContext) -> list[CommittedCursor]:
     """Return the cursors, and require that they exist once anything is published.
 
     Raises:
         OperatorError: the journal's topics hold records, but there is no cursor.
     """
-    found = read_cursors(config, journal, topics)
+    found = context.cursors()
     try:
-        if not found and config.journals[journal].replaces_poller:
-            TakeOver(config, journal, brokers_of(config)).require_first_start()
+        if not found and context.journal.replaces_poller:
+            TakeOver(context.config, context.name, context.brokers).require_first_start()
         elif not found:
-            require_empty_topics(topics, topic_names(config, journal), f"{config.app}--")
+            require_empty_topics(context.topics, context.names, f"{context.config.app}--")
     except OperatorError:
-        found = read_cursors(config, journal, topics)  # the first relay may have just started
+        found = context.cursors()  # the first relay may have just started
         if not found:
             raise
     return found
 
 
-def identity_mismatch(
-    config: Config, journal: str, health: JournalHealth, cursor: Cursor
-) -> str | None:
+def identity_mismatch(context: JournalContext, health: JournalHealth, cursor: Cursor) -> str | None:
     """Return why the database does not match the cursor, or None if it does."""
-    return confirmed_mismatch(health, cursor, cursor_store(config, journal, cursor.shard).latest)
+    return confirmed_mismatch(health, cursor, context.cursor_store(cursor.shard).latest)
 
 
 def slowest_cursor(found: list[CommittedCursor]) -> CommittedCursor | None:

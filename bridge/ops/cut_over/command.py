@@ -8,13 +8,11 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
 from bridge.errors import SetupError
-from bridge.journals.registry import open_health
-from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import read_parked, topic_names
-from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.topics import TopicRecord, read_records
+from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
 from bridge.ops.reanchor.diff import tag_topics
 from bridge.ops.reanchor.report import IfUnknown
@@ -31,11 +29,11 @@ def is_cut_over(config: Config, journal: str) -> bool:
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    brokers = brokers_of(config)
-    found = CutOver.from_notes(read_parked(config, journal, brokers.topics, brokers.settings).notes)
+    context = JournalContext(config, journal, brokers_of(config))
+    found = CutOver.from_notes(context.ledger().notes)
     if found is None or not found.finished:
         return False
-    return _connector_record(config, journal, brokers, found) is None
+    return _connector_record(context, found) is None
 
 
 class CutOverCommand(CursorReset):
@@ -66,8 +64,7 @@ class CutOverCommand(CursorReset):
         accept_differences: bool = False,
     ) -> None:
         super().__init__(_reading_everything(config, journal), journal)
-        brokers = self._brokers
-        ledger = read_parked(config, journal, brokers.topics, brokers.settings)
+        ledger = self._context.ledger()
         if self._cursors and CutOver.from_notes(ledger.notes) is None:
             raise refusal(
                 journal,
@@ -75,12 +72,12 @@ class CutOverCommand(CursorReset):
                 "a cut-over comes before the relay's first start. If the relay has published "
                 f"nothing that you need, delete the topics {config.app}--{journal}--*",
             )
-        backfill = config.journals[journal].start == "beginning"
+        backfill = self._context.journal.start == "beginning"
         choices = Choices(past_init, if_unknown, backfill, accept_differences)
-        with closing(open_health(config, journal)) as health:
+        with closing(self._context.open_health()) as health:
             active_slots = health.other_log_readers()
         start = self._start.cursor
-        self._plan = CutOverPlan(self._config, journal, brokers, start, ledger, choices)
+        self._plan = CutOverPlan(self._context, start, ledger, choices)
         self._quiet_until = time.monotonic() + quiet_period_s
         self.report = self._plan.report
         self.report.active_slots = active_slots
@@ -102,11 +99,10 @@ class CutOverCommand(CursorReset):
         self.check()
         self._begin(self._plan.cut_over.notes())
         # That has fenced any other copy of this command, whose records the plan would lack.
-        config, journal, brokers = self._config, self._journal, self._brokers
-        spans = _spans_after(config, journal, brokers, self._plan.cut_over)
-        later = read_records(brokers.settings, spans, source=own_source(config, journal))
+        spans = _spans_after(self._context, self._plan.cut_over)
+        later = read_records(self._context.brokers.settings, spans, source=self._context.source)
         if not all(record.is_foreign for record in later):
-            raise refusal(self._journal, "its topics were written to meanwhile", _STOP_IT)
+            raise refusal(self._context.name, "its topics were written to meanwhile", _STOP_IT)
         self._publish(self._plan.row_filter)
         self._require_stopped("the connector ran during the cut-over, so events may be duplicated")
         self._finish(replace(self._plan.cut_over, finished=True).notes())
@@ -116,29 +112,29 @@ class CutOverCommand(CursorReset):
         self._plan.close()
 
     def _require_stopped(self, why: str, start: Cursor | None = None) -> None:
-        config, journal, cut_over = self._config, self._journal, self._plan.cut_over
-        if record := _connector_record(config, journal, self._brokers, cut_over, start):
+        journal, cut_over = self._context.name, self._plan.cut_over
+        if record := _connector_record(self._context, cut_over, start):
             where = f"{record.topic}[{record.partition}]@{record.offset}"
             raise refusal(journal, f"{why}: it has just written {where}", _STOP_IT)
 
 
 def _connector_record(
-    config: Config, journal: str, brokers: Brokers, cut_over: CutOver, start: Cursor | None = None
+    context: JournalContext, cut_over: CutOver, start: Cursor | None = None
 ) -> TopicRecord | None:
     """Return a record that the connector has written since a cut-over, if there is one."""
-    spans = _spans_after(config, journal, brokers, cut_over)
-    for record in read_journal_records(config, journal, brokers, cut_over, spans, start=start):
+    spans = _spans_after(context, cut_over)
+    for record in read_journal_records(context, cut_over, spans, start=start):
         if record.sequence_nr is None and not record.is_foreign:
             return record
     return None
 
 
-def _spans_after(config: Config, journal: str, brokers: Brokers, cut_over: CutOver) -> OffsetRanges:
+def _spans_after(context: JournalContext, cut_over: CutOver) -> OffsetRanges:
     """Return the offsets above those of a cut-over."""
-    names = topic_names(config, journal)
+    names = context.names
     return {
         at: (max(begin, cut_over.end(*at)), end)
-        for at, (begin, end) in tag_topics(config, journal, brokers)[1].items()
+        for at, (begin, end) in tag_topics(context)[1].items()
         if names.routes_to(at[0])
     }
 

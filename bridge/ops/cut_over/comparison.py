@@ -12,11 +12,10 @@ from confluent_kafka import Message
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.headers import Header
-from bridge.envelope.records import RowEncoder, TopicFacts
+from bridge.envelope.records import TopicFacts
 from bridge.kafka.consume.ranges import headers_of
-from bridge.kafka.factory import topic_names
-from bridge.kafka.record_formats import formatter_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
+from bridge.ops.context import JournalContext
 
 __all__ = ["ComparedRecord", "Digests", "Part", "RelayRecords", "digest"]
 
@@ -103,18 +102,11 @@ class RelayRecords:
         topics: Mapping[str, TopicFacts],
         schema_ids: SchemaIds | None,
     ) -> None:
-        records, source = config.records_of(journal), config.source_of(journal)
+        records = config.records_of(journal)
         self._topics = topics
         placed = records.debezium.placed_in_headers if records.format == "debezium" else ()
         self._placed = {column.name for column in placed}
-        self._encoder = RowEncoder(
-            topic_names(config, journal),
-            source,
-            late=True,
-            limits=config.relay.page_limits.event,
-            event_times=False,  # an old event's time says nothing about new events
-            formatter=formatter_of(config, journal, source, schema_ids),
-        )
+        self._encoder = JournalContext(config, journal).encoder(schema_ids, late=True)
 
     def content(self, row: JournalRow, topic: str, theirs: Digests) -> ComparedRecord | str:
         """Return a row's record in a topic, or why the relay would park it.

@@ -5,20 +5,17 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import UnreadableRow
 from bridge.envelope.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
 from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
 from bridge.errors import OperatorError
-from bridge.journals.registry import open_health
-from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.offsets import PartitionId
-from bridge.kafka.factory import topic_names
 from bridge.logs import get_logger
-from bridge.ops.audit.journal_rows import event_id_of, id_column, own_source, rows_from
+from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
 from bridge.ops.audit.topics import read_messages
+from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import digest
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
@@ -83,18 +80,15 @@ class CutOverPlan:
 
     def __init__(
         self,
-        config: Config,
-        journal: str,
-        brokers: Brokers,
+        context: JournalContext,
         start: Cursor,
         ledger: ParkedLedger,
         choices: Choices,
     ) -> None:
-        self._config = config
-        self._journal = journal
+        self._context = context
         self._choices = choices
-        self._names = names = topic_names(config, journal)
-        self._topics, self._spans = tag_topics(config, journal, brokers)
+        self._names = names = context.names
+        self._topics, self._spans = tag_topics(context)
         self._behind: set[PartitionId] = set()
         self._copies_without_id: dict[PartitionId, tuple[int, JournalEvent]] = {}
         self._pending_topics: set[str] = set()
@@ -105,15 +99,15 @@ class CutOverPlan:
         routed = {at: span for at, span in self._spans.items() if names.routes_to(at[0])}
         _log.info("reading_topics", records=sum(end - at for at, end in routed.values()))
         with ConnectorIndex() as index, ExitStack() as on_failure:
-            messages = read_messages(brokers.settings, routed)
-            self._own = TopicIndex(index.add_records(messages, own_source(config, journal)))
+            messages = read_messages(context.brokers.settings, routed)
+            self._own = TopicIndex(index.add_records(messages, context.source))
             on_failure.callback(self.close)
-            with closing(Proof(config, journal, self._topics, index)) as proof:
+            with closing(Proof(context, self._topics, index)) as proof:
                 self._add_events(index, proof, start)
                 index.match()
                 evidence = index.evidence()
                 self._require_matchable(index, evidence, any(end for _, end in routed.values()))
-                self.report.comparison = proof.report(brokers, start)
+                self.report.comparison = proof.report(start)
             if earlier:  # their records may be gone by now
                 index.leave(earlier.events())
             self._count_published(index)
@@ -131,7 +125,7 @@ class CutOverPlan:
         of = f"of the {found.compared} events that were compared"
         if found.moved:
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"the relay would give {found.moved} {of} another key or partition than the "
                 "connector did: aggregates would lose their order",
                 "use the connector's key converter and partitions: "
@@ -139,7 +133,7 @@ class CutOverPlan:
             )
         if found.different and not self._accepts_differences:
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"the relay would publish {found.different} {of} with another value or other "
                 "headers than the connector did, or park them",
                 f"{str(found.remedy) or _IMPORT}. If consumers tolerate the differences, add "
@@ -152,7 +146,7 @@ class CutOverPlan:
             shown = ", ".join(f"{topic}[{partition}]" for topic, partition in behind[:_SHOWN])
             more = f" and {len(behind) - _SHOWN} more" if len(behind) > _SHOWN else ""
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"the connector has published no event from after `bridge init` to {shown}{more}, "
                 "so it may have stopped before events that only it can publish",
                 "start the connector again until it has caught up. If those partitions are idle, "
@@ -161,7 +155,7 @@ class CutOverPlan:
             )
         if (count := self.report.counts[EventKind.UNKNOWN]) and not self._choices.if_unknown:
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"{count} events from after `bridge init` have no record, but retention may have "
                 "deleted it",
                 "add `--if-unknown skip` if the connector has published them, or `--if-unknown "
@@ -171,7 +165,7 @@ class CutOverPlan:
         if (found.not_compared or not found.compared) and not self._accepts_differences:
             where = ", ".join(found.not_compared[:_SHOWN]) or "any topic"
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"no event of the journal has a record of the connector in {where}, so nothing "
                 "shows that the relay's keys, values and headers would be the same",
                 "let the connector publish a new event there, with the header id. If you have "
@@ -189,16 +183,15 @@ class CutOverPlan:
         }
 
     def _add_events(self, index: ConnectorIndex, proof: Proof, start: Cursor) -> None:
-        config, journal = self._config, self._journal
-        placement, column = proof.placement, id_column(config, journal)
+        placement, column = proof.placement, id_column(self._context)
         copied = self._copied_by_init(start)
-        for row_index, (row, is_backfill) in enumerate(rows_from(config, journal, start)):
+        for row_index, (row, is_backfill) in enumerate(rows_from(self._context, start)):
             topics = self._names.of_tags(row.tags)
             pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
             event_id = event_id_of(row, column)
             if topics and event_id is None and not isinstance(row, UnreadableRow):
                 raise refusal(
-                    journal,
+                    self._context.name,
                     f"event {row.persistence_id!r}/{number} has no value for the header id",
                     "list the column of the connector's table.field.event.id in `columns.headers` "
                     f"and `columns.event_id`, then {_REINSTALL}",
@@ -216,11 +209,11 @@ class CutOverPlan:
 
     def _copied_by_init(self, start: Cursor) -> int | None:
         """Return the last number from before `bridge init`, if a trigger numbers the events."""
-        journal = self._config.journals[self._journal]
-        with closing(open_health(self._config, self._journal)) as health:
+        journal = self._context.journal
+        with closing(self._context.open_health()) as health:
             if why := health.purge_problem(start.position):
                 raise refusal(
-                    self._journal,
+                    self._context.name,
                     f"a relay has purged the outbox, so not every event can be matched: {why}",
                     "if it is this app's, keep the connector stopped and start the relay; else "
                     f"stop it, and {_REINSTALL}",
@@ -229,7 +222,7 @@ class CutOverPlan:
                 return None
             if (copied := health.copied_by_init()) is None:
                 raise refusal(
-                    self._journal,
+                    self._context.name,
                     "an older version of bridge has installed it, and did not record the last "
                     "event from before `bridge init`",
                     _REINSTALL,
@@ -243,9 +236,9 @@ class CutOverPlan:
         has_records: bool,
     ) -> None:
         if not has_records:
-            template = self._config.topics_of(self._journal).name
+            template = self._context.config.topics_of(self._context.name).name
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"no topic of topics.name={template} has ever held a record",
                 "make topics.name match the connector's route.topic.replacement. If the "
                 "connector has published nothing, just start the relay",
@@ -253,7 +246,7 @@ class CutOverPlan:
         for (topic, partition), (offset, event) in self._copies_without_id.items():
             if offset > evidence[topic, partition].last_offset:
                 raise refusal(
-                    self._journal,
+                    self._context.name,
                     f"the record at offset {offset} of partition {partition} has the key and "
                     f"value of {event}, but it has no header id, so events could be duplicated",
                     "if it is another service's, let the connector publish a later event there; "
@@ -261,14 +254,14 @@ class CutOverPlan:
                 )
         if found := index.other_topic():
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"the relay would publish {found[0]}, but the connector has chosen {found[1]}",
                 "make topics.name, topics.map and columns.tags_column match the connector's "
                 "route.* options",
             )
         if repeated := index.repeated_id():
             raise refusal(
-                self._journal,
+                self._context.name,
                 f"{repeated} has the id of an earlier event, so its record cannot be identified",
                 f"make the application use unique ids, then {_REINSTALL}",
             )

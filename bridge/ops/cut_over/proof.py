@@ -10,12 +10,12 @@ from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
-from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.topics import read_messages
+from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part, RelayRecords, digest
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match
 from bridge.ops.cut_over.remedy import Sample, find_remedy
@@ -39,15 +39,14 @@ class Proof:
     """
 
     def __init__(
-        self, config: Config, journal: str, topics: Mapping[str, TopicFacts], index: ConnectorIndex
+        self, context: JournalContext, topics: Mapping[str, TopicFacts], index: ConnectorIndex
     ) -> None:
-        self._config = config
-        self._journal = journal
+        self._context = context
         self._topics = topics
         self._index = index
         self._schema_ids: SchemaIds | None = None
-        self.placement = Placement(config, journal, {n: f.partitions for n, f in topics.items()})
-        self._relay = self._relay_records(config)
+        self.placement = Placement(context, {n: f.partitions for n, f in topics.items()})
+        self._relay = self._relay_records(context.config)
 
     def close(self) -> None:
         """Close the connection to the schema registry."""
@@ -75,7 +74,7 @@ class Proof:
             return None
         return self._index.last_without_id(topic, key, digest(ours.value))
 
-    def report(self, brokers: Brokers, start: Cursor) -> ComparisonReport:
+    def report(self, start: Cursor) -> ComparisonReport:
         """Count the comparisons, and read the events and records of some differences again.
 
         Raises:
@@ -85,22 +84,24 @@ class Proof:
         if not report.different:
             return report
         chosen = self._index.samples(_DIFFERENT_SAMPLES, _EQUAL_SAMPLES)
-        samples = list(self._samples(brokers, start, chosen))
+        samples = list(self._samples(start, chosen))
         encode = partial(self._encode, samples)
-        for (*_, match), sample, ours in zip(chosen, samples, encode(self._config), strict=True):
+        for (*_, match), sample, ours in zip(
+            chosen, samples, encode(self._context.config), strict=True
+        ):
             if match.parts:
                 row, topic, offset, theirs = sample
                 event = (topic, row.persistence_id, row.sequence_nr)
                 report.differences.append(
                     RecordDifference(*event, offset, match.parts, theirs, ours)
                 )
-        report.remedy = find_remedy(self._config, self._journal, samples, encode)
+        report.remedy = find_remedy(self._context.config, self._context.name, samples, encode)
         return report
 
     def _relay_records(self, config: Config) -> RelayRecords:
         if self._schema_ids is None:
-            self._schema_ids = schema_ids_of(config, self._journal, read_only=True)
-        return RelayRecords(config, self._journal, self._topics, self._schema_ids)
+            self._schema_ids = schema_ids_of(config, self._context.name, read_only=True)
+        return RelayRecords(config, self._context.name, self._topics, self._schema_ids)
 
     def _encode(self, samples: Sequence[Sample], config: Config) -> list[ComparedRecord | str]:
         relay = self._relay_records(config)
@@ -120,13 +121,11 @@ class Proof:
         placed = theirs._replace(key=digest(key), partition=partition)
         return Part.PARKED | theirs.differences(placed)
 
-    def _samples(
-        self, brokers: Brokers, start: Cursor, chosen: Sequence[tuple[str, int, Match]]
-    ) -> Iterator[Sample]:
-        config, journal = self._config, self._journal
-        column, wanted = id_column(config, journal), {event_id for _, event_id, _ in chosen}
+    def _samples(self, start: Cursor, chosen: Sequence[tuple[str, int, Match]]) -> Iterator[Sample]:
+        settings = self._context.brokers.settings
+        column, wanted = id_column(self._context), {event_id for _, event_id, _ in chosen}
         rows: dict[int, JournalRow] = {}
-        with closing(rows_from(config, journal, start)) as found:
+        with closing(rows_from(self._context, start)) as found:
             for row, _ in found:
                 if (event_id := event_id_of(row, column)) in wanted:
                     rows[event_id] = row
@@ -134,7 +133,7 @@ class Proof:
                         break
         for topic, event_id, (_, partition, offset) in chosen:
             span = {(topic, partition): (offset, offset + 1)}
-            messages = [message for _, message in read_messages(brokers.settings, span)]
+            messages = [message for _, message in read_messages(settings, span)]
             if not messages or event_id not in rows:
                 raise UnavailableError(
                     f"{topic}[{partition}]@{offset} or its row was deleted during the comparison",

@@ -22,6 +22,7 @@ from bridge.envelope.formats.debezium_columns import (
 from bridge.envelope.formats.debezium_converters import Converter
 from bridge.errors import BridgeError
 from bridge.ops.audit.journal_rows import id_column
+from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import ComparedRecord, Part
 from bridge.ops.text import printable
 
@@ -80,7 +81,7 @@ class _Search:
         self._config, self._journal, self._samples, self._encode = config, journal, samples, encode
         self._records = config.records_of(journal)
         self._best: _Changes = self._records.debezium.model_dump() | {
-            "id_column": id_column(config, journal)
+            "id_column": id_column(JournalContext(config, journal))
         }
         self._ours = self._tried(self._best) or ["invalid settings"] * len(samples)
 

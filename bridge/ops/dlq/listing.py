@@ -14,8 +14,7 @@ from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import read_partition
-from bridge.kafka.factory import kafka_settings, kafka_topics
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.context import JournalContext
 from bridge.ops.text import age, printable
 
 __all__ = [
@@ -64,16 +63,17 @@ def dead_letters(
     Events without a topic have no dead letter. This scans the entity's partition of the dead-letter
     topic, which may take a while.
     """
+    context = JournalContext(config, journal)
     name = dead_letter_topic_name(config.app, journal)
-    topics = kafka_topics(config)
+    topics = context.topics
     topic = topics.identities([name]).get(name)
     if topic is None:
         return
     key = persistence_id_bytes(entity.persistence_id)
-    cursors = [one.cursor for one in read_cursors(config, journal, topics)]
+    cursors = [one.cursor for one in context.cursors()]
     counts = sorted(PartitionHistory(topic, cursors).counts)
     for partition in dict.fromkeys(partition_of(key, count) for count in counts):
-        for record in read_partition(kafka_settings(config), name, partition):
+        for record in read_partition(context.brokers.settings, name, partition):
             number = _number(record) if record.key == key else None
             if number is not None and entity.holds(number):
                 yield number, record

@@ -10,8 +10,9 @@ from bridge.core.model.sharding import Shard
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import ConfigError
 from bridge.kafka.admin.topics import parked_topic_name
-from bridge.kafka.factory import kafka_settings, kafka_topics, parked_store, read_parked
+from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import request_release
+from bridge.ops.context import JournalContext
 from bridge.ops.identity import operator_name
 from bridge.retry import attempts
 
@@ -34,7 +35,8 @@ def find_parked(
     Raises:
         ConfigError: the entity is not parked.
     """
-    ledger = read_parked(config, journal, kafka_topics(config))
+    context = JournalContext(config, journal)
+    ledger = context.ledger()
     found = sorted(ledger.entities_of(persistence_id), key=lambda entity: entity.first)
     chosen = [entity for entity in found if aggregate_type in (None, entity.aggregate_type)]
     if not chosen:
@@ -54,6 +56,7 @@ def release(
     Raises:
         BridgeError: the brokers cannot be reached.
     """
+    context = JournalContext(config, journal)
     topic = parked_topic_name(config.app, journal)
     requests = {entity: _request(entity, discard, note) for entity, discard in targets.items()}
     shards = config.relay.shards
@@ -61,7 +64,7 @@ def release(
     for request in requests.values():
         by_shard.setdefault(Shard.of(request.persistence_id, shards), []).append(request)
     for shard, shard_requests in by_shard.items():
-        request_release(kafka_settings(config), topic, shard, shard_requests)
+        request_release(context.brokers.settings, topic, shard, shard_requests)
     stores = [parked_store(config, journal, shard) for shard in by_shard]
     for _ in attempts(wait_s, _PAUSE_S):
         ledger = ParkedLedger()

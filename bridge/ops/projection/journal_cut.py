@@ -23,10 +23,8 @@ from dataclasses import replace
 from functools import partial
 from itertools import count
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.limits import STAND_IN_PREFIX
-from bridge.core.model.partitioners import KEY_HASHES
 from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import (
     BackfillPosition,
@@ -44,18 +42,15 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.verify import RowState
-from bridge.journals.registry import open_journal
 from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
-from bridge.kafka.admin.topics import cursor_topic_name
-from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import read_parked, topic_names
-from bridge.kafka.record_formats import formatter_of, schema_ids_of
-from bridge.kafka.state.cursors import latest_cursors
+from bridge.kafka.record_formats import schema_ids_of
 from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages
 from bridge.ops.audit.progress import ProgressCallback, with_progress
-from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.audit.topics import read_records
+from bridge.ops.context import JournalContext
+from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.projection.spool import EventKey, EventSpool, SpooledEvent
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
@@ -79,18 +74,14 @@ class JournalCut:
     def __init__(
         self,
         projection: ProjectionSpec,
-        config: Config,
-        journal: str,
+        context: JournalContext,
         cut: SubscribedTopics,
         progress: ProgressCallback,
     ) -> None:
         self._projection = projection
-        self._config = config
-        self._name = journal
-        self._journal = config.journals[journal]
+        self._context = context
         self._progress = progress
-        self._brokers = brokers_of(config)
-        names = topic_names(config, journal)
+        names = context.names
         self._topic_of = {tag: name for tag in projection.tags if (name := names.of_tag(tag))}
         self._logs = {tp: log for tp, log in cut.logs.items() if tp[0] in self._topic_of.values()}
         self._accepts_loss = projection.start == "earliest-available"
@@ -102,19 +93,19 @@ class JournalCut:
             OperatorError: the journal cannot supply all events.
             BridgeError: the database, the brokers or the schema registry cannot be read.
         """
-        used = {topic.name for cursor in self._cursors() for topic in cursor.topics}
+        used = {topic.name for cursor in cursors_in_use(self._context) for topic in cursor.topics}
         if used.isdisjoint(self._topic_of.values()) and not any(
             log.end for log in self._logs.values()
         ):
             return  # it has never published an event with these tags
-        if self._journal.effective_layout.sequence_nr is None:
+        if self._context.journal.effective_layout.sequence_nr is None:
             raise self._refusal(
                 "it is an outbox table, whose rows have no sequence numbers and may be deleted",
                 "rebuild from the topics, without --from-journal",
             )
         for shard in range(self._cursor(0).shards):
             self._add_keys(spool, shard)
-        ledger = read_parked(self._config, self._name, self._brokers.topics, self._brokers.settings)
+        ledger = self._context.ledger()
         spool.withhold(_withheld(ledger))
         if not self._accepts_loss and (first := spool.without_start()):
             raise self._incomplete(f"the first event that it has of an entity is {_shown(first)}")
@@ -126,15 +117,11 @@ class JournalCut:
             raise self._refusal(f"the published {problem}", "correct its row, and run this again")
         spool.put_in_order()
 
-    def _cursors(self) -> list[Cursor]:
-        topic = cursor_topic_name(self._config.app, self._name)
-        return latest_cursors(self._brokers.settings, self._brokers.topics, topic)
-
     def _cursor(self, shard: int) -> Cursor:
-        cursors = {cursor.shard: cursor for cursor in self._cursors()}
+        cursors = {cursor.shard: cursor for cursor in cursors_in_use(self._context)}
         for cursor in cursors.values():
             if cursor.resharding is not None:
-                raise unfinished(self._name, cursor.resharding)
+                raise unfinished(self._context.name, cursor.resharding)
         if shard not in cursors:
             raise self._refusal(
                 f"shard {shard} has no cursor, so it is unknown which events are published",
@@ -144,12 +131,10 @@ class JournalCut:
 
     def _add_keys(self, spool: EventSpool, shard: int) -> None:
         latest = partial(self._cursor, shard)
-        cursor, source = open_current_source(
-            self._config, self._name, latest(), latest, lambda one: one
-        )
+        cursor, source = open_current_source(self._context, latest(), latest, lambda one: one)
         owns, tags = Shard(shard, cursor.shards).owns, self._topic_of.keys()
         with closing(source):
-            rows = with_progress(source.rows(), self._progress, f"listing {self._name}", 0)
+            rows = with_progress(source.rows(), self._progress, f"listing {self._context.name}", 0)
             spool.add_keys(
                 (
                     row.persistence_id,
@@ -166,7 +151,9 @@ class JournalCut:
         self, spool: EventSpool, ledger: ParkedLedger
     ) -> Iterator[tuple[bytes, int, str, int]]:
         """Yield the records after the cut. Note each earlier one, and check that it has a row."""
-        for record in read_records(self._brokers.settings, self._spans(), progress=self._progress):
+        for record in read_records(
+            self._context.brokers.settings, self._spans(), progress=self._progress
+        ):
             if record.key is None or record.sequence_nr is None:
                 continue
             key, log = (record.key, record.sequence_nr), self._logs.get(record[:2])
@@ -178,36 +165,28 @@ class JournalCut:
                 raise self._incomplete(f"it lacks event {_shown(key)} of topic {record.topic}")
 
     def _spans(self) -> OffsetRanges:
-        found = self._brokers.topics.identities(self._topic_of.values())
+        found = self._context.topics.identities(self._topic_of.values())
         counts = {name: topic.partitions for name, topic in found.items()}
-        return read_offset_ranges(self._brokers.settings, counts)
+        return self._context.offset_ranges(counts)
 
     def _add_events(self, spool: EventSpool) -> None:
-        config, name = self._config, self._name
+        config, name = self._context.config, self._context.name
         with ExitStack() as stack:
-            reader = open_journal(config, name, config.relay.page_limits, writes_checkpoint=False)
+            reader = self._context.open_reader()
             stack.callback(reader.close)
             schema_ids = schema_ids_of(config, name, read_only=True)
             if schema_ids is not None:
                 stack.callback(schema_ids.close)
-            source = config.source_of(name)
-            formatter = formatter_of(config, name, source, schema_ids)
-            key_hash = KEY_HASHES[config.topics_of(name).partitioner]
+            names = partial(
+                TopicNames,
+                app="",
+                journal="",
+                template="",
+                include=(),
+                key_hash=self._context.names.key_hash,
+            )
             encoders = {
-                topic: RowEncoder(
-                    TopicNames(
-                        app="",
-                        journal="",
-                        template="",
-                        include=(),
-                        everything=topic,
-                        key_hash=key_hash,
-                    ),
-                    source,
-                    limits=config.relay.page_limits.event,
-                    event_times=False,
-                    formatter=formatter,
-                )
+                topic: self._context.encoder(schema_ids, names=names(everything=topic))
                 for topic in self._topic_of.values()
             }
             done = 0
@@ -248,9 +227,9 @@ class JournalCut:
 
     def _beginning(self, position: Position) -> Position | None:
         """Return None for a log, which lacks its start, and has rows as they were first written."""
-        if self._journal.capabilities.reads_log:
+        if self._context.journal.capabilities.reads_log:
             return None
-        if self._journal.install is not None:
+        if self._context.journal.install is not None:
             return BackfillPosition(by_entity=True)
         match position:
             case WindowPosition():
@@ -292,8 +271,8 @@ class JournalCut:
 
     def _refusal(self, why: str, hint: str) -> OperatorError:
         return OperatorError(
-            f"projection {self._projection.name} cannot be rebuilt from journal {self._name}: "
-            f"{why}",
+            f"projection {self._projection.name} cannot be rebuilt from journal "
+            f"{self._context.name}: {why}",
             f"nothing was changed; {hint}",
             code="command-refused",
         )

@@ -18,10 +18,12 @@ from bridge.core.projection.offsets import (
 )
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError, OperatorError, UnavailableError
+from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.logs import get_logger
 from bridge.ops.audit.progress import ProgressCallback
+from bridge.ops.context import JournalContext
 from bridge.ops.projection.journal_cut import JournalCut
 from bridge.ops.projection.replays import JournalReplays
 from bridge.ops.projection.spool import EventSpool
@@ -65,7 +67,8 @@ def read_journals(
     with ExitStack() as stack:
         spools = {name: stack.enter_context(EventSpool()) for name in config.journals}
         for name, spool in spools.items():
-            JournalCut(projection, config, name, cut, progress).read_into(spool)
+            context = JournalContext(config, name, brokers_of(config))
+            JournalCut(projection, context, cut, progress).read_into(spool)
         yield spools
 
 

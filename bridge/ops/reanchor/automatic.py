@@ -15,11 +15,11 @@ from bridge.journals.shared.witness import FlushedError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, read_parked
 from bridge.logs import get_logger
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.pause import relays_paused
 from bridge.ops.reanchor.reanchorer import Reanchorer
 from bridge.ops.reanchor.report import Difference
-from bridge.relay.factory import require_no_running_relays
 
 __all__ = ["AutomaticReanchoring"]
 
@@ -39,12 +39,12 @@ class AutomaticReanchoring:
         self._refused: tuple[object, OperatorError] | None = None
 
     def __call__(self, config: Config, error: BridgeError) -> None:
-        journal, brokers = self._journal, brokers_of(config)
-        capabilities = config.journals[journal].capabilities
+        context = JournalContext(config, self._journal, brokers_of(config))
+        capabilities = context.journal.capabilities
         # Of events that the relay numbers, nothing shows whether some were lost with a log.
         if not capabilities.has_commit_order or capabilities.numbers_events:
             raise error
-        cursors = cursors_in_use(config, journal, brokers)
+        cursors = cursors_in_use(context)
         if error.code == "change-unfinished" and not self._may_finish(config, cursors):
             raise error
         # A comparison reads everything, so a held relay does not repeat one that was refused.
@@ -54,7 +54,7 @@ class AutomaticReanchoring:
         try:
             # Another relay publishes or re-anchors. The next instance finds out how to go on.
             with suppress(FencedError):
-                self._reanchor(config, cursors, error)
+                self._reanchor(context, cursors, error)
         except OperatorError as e:
             what = f"{error.what}; the relay cannot re-anchor by itself: {e.what}"
             is_flushed = isinstance(e, FlushedError)
@@ -62,13 +62,13 @@ class AutomaticReanchoring:
             self._refused = situation, OperatorError(what, hint, code=error.code)
             raise self._refused[1].detached() from e
 
-    def _reanchor(self, config: Config, cursors: list[Cursor], error: BridgeError) -> None:
-        journal, brokers = self._journal, brokers_of(config)
+    def _reanchor(self, context: JournalContext, cursors: list[Cursor], error: BridgeError) -> None:
+        config, journal = context.config, context.name
         # No pause yet. After a real change, every relay fails on the shard and leaves by itself.
         # A relay that stays has a database that matches, and then this relay's url is wrong.
-        require_no_running_relays(config, journal, brokers)
+        context.require_no_running_relays()
         with relays_paused(config, journal, "automatic re-anchoring", exclusive=True):
-            if cursors_in_use(config, journal, brokers) != cursors:
+            if cursors_in_use(context) != cursors:
                 return
             _log.warning("reanchoring", error=error.what)
             with closing(_UnattendedReanchorer(config, journal)) as reanchorer:
@@ -122,7 +122,7 @@ class _UnattendedReanchorer(Reanchorer):
         super()._finish({**notes, **self._loss})
 
     def _report_loss(self) -> None:
-        ledger = read_parked(self._config, self._journal, self._brokers.topics)
+        ledger = self._context.ledger()
         lost = LostEvents.of(self._newly_lost(ledger), time.time_ns() // 1_000_000)
         # An interrupted run has noted its whole loss, and may since have marked a part as known.
         if lost.count and not any(cursor.resharding for cursor in self._cursors):

@@ -5,7 +5,6 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import TextIO
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.cut_over import CutOver
@@ -13,7 +12,6 @@ from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.journals.registry import (
-    open_health,
     open_outbox_state,
     renumbering_of,
     trigger_numbers_events,
@@ -28,18 +26,17 @@ from bridge.journals.shared.witness import (
     FlushedProblem,
     new_token,
 )
-from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import cut_over_of, read_parked, topic_names
 from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers
-from bridge.ops.audit.journal_rows import id_column, own_source, rows_from
+from bridge.ops.audit.journal_rows import id_column, rows_from
+from bridge.ops.audit.journal_topics import are_topics_known, journal_topics
 from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import read_offset_ranges, read_records
-from bridge.ops.cursors.show import are_topics_known, journal_topics
+from bridge.ops.audit.topics import read_records
+from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.reinstallation import EarlierEvents
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -56,12 +53,12 @@ _PUBLISHED_UNTIL = "published-until"
 
 
 def tag_topics(
-    config: Config, journal: str, brokers: Brokers, named: Collection[str] | None = None
+    context: JournalContext, named: Collection[str] | None = None
 ) -> tuple[Mapping[str, TopicFacts], OffsetRanges]:
     """Return the topics that may hold a journal's events, and their partitions' offset ranges."""
-    found = brokers.topics.facts(journal_topics(config, journal, brokers.topics, named))
+    found = context.topics.facts(journal_topics(context, named))
     partitions = {name: facts.partitions for name, facts in found.items()}
-    return found, read_offset_ranges(brokers.settings, partitions)
+    return found, context.offset_ranges(partitions)
 
 
 class TopicDiff:
@@ -92,9 +89,7 @@ class TopicDiff:
 
     def __init__(
         self,
-        config: Config,
-        journal: str,
-        brokers: Brokers,
+        context: JournalContext,
         start: StartPoint,
         *,
         by_number: bool,
@@ -102,53 +97,53 @@ class TopicDiff:
         cursors: Sequence[Cursor] = (),
         if_unknown: IfUnknown | None = None,
     ) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers
+        self._context = context
         self._skips_unknown = if_unknown != "publish"
-        self._named = _unlisted_topics(config, journal, start, cursors)
-        topics, self._spans = tag_topics(config, journal, brokers, self._named)
-        ledger = read_parked(config, journal, brokers.topics, brokers.settings)
-        cut_over = cut_over_of(config, journal, ledger.notes)
+        self._named = _unlisted_topics(context, start, cursors)
+        topics, self._spans = tag_topics(context, self._named)
+        ledger = context.ledger()
+        cut_over = context.cut_over(ledger.notes)
         if cut_over is not None and not cut_over.finished:
             raise self._needs_cut_over("its cut-over from Debezium is not finished")
         until_ms = _published_until(cursors, ledger.notes)
         self.notes = {_PUBLISHED_UNTIL: b"%d" % until_ms} if until_ms else {}
         counts = {name: facts.partitions for name, facts in topics.items()}
-        placement = Placement(config, journal, counts, grown_topics(topics, cursors))
-        self._retention = Retention(brokers.settings, self._spans, placement, cut_over, until_ms)
+        placement = Placement(context, counts, grown_topics(topics, cursors))
+        self._retention = Retention(
+            context.brokers.settings, self._spans, placement, cut_over, until_ms
+        )
         _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
-        self._has_time_column = config.journals[journal].effective_layout.timestamp is not None
+        self._has_time_column = context.journal.effective_layout.timestamp is not None
         records = read_records(
-            brokers.settings,
+            context.brokers.settings,
             self._spans,
             contents=not by_number,
             parts=not self._has_time_column,
-            source=own_source(config, journal) if cut_over else None,
+            source=context.source if cut_over else None,
         )
         self._index = TopicIndex(records)
         self.findings = DiffReport(report)
-        renumbers = config.journals[journal].capabilities.numbers_events
-        self._numbers = EventNumbers(config, journal) if renumbers else None
+        renumbers = context.journal.capabilities.numbers_events
+        self._numbers = EventNumbers(context) if renumbers else None
         self._unknown_age: RowsOfUnknownAge | None = None
         self.is_reinstalled, self.uncertain = False, 0
         self.renumbering: Renumbering | None = None
         try:
-            self._is_renumbered = renumbering_of(config, journal) is not None
-            if _is_unread(config, journal):
-                if trigger_numbers_events(config, journal) and not self._is_renumbered:
+            self._is_renumbered = renumbering_of(context.config, context.name) is not None
+            if _is_unread(context):
+                if trigger_numbers_events(context.config, context.name) and not self._is_renumbered:
                     has_run = bool(cursors or self._named is not None)  # or its topics are unknown
                     self._renumber(start, cut_over, topics, has_run=has_run, by_payload=by_number)
                 self.is_reinstalled = self._is_renumbered or self._has_other_identity(cursors)
-            if renumbers and config.journals[journal].start == "now":
-                self._unknown_age = RowsOfUnknownAge(config, journal)
+            if renumbers and context.journal.start == "now":
+                self._unknown_age = RowsOfUnknownAge(context)
             if self._numbers is not None:
-                self._numbers.add_published(brokers, topics)
+                self._numbers.add_published(topics)
             if cut_over is not None:
                 self._add_connector_events(cut_over, topics)
             elif not cursors and (topic := self._index.connector_topic()):
                 raise self._needs_cut_over(f"topic {topic} holds records of Debezium")
-            names, column = topic_names(config, journal), id_column(config, journal)
+            names, column = context.names, id_column(context)
             self.row_filter = MissingRecordFilter(
                 self._index,
                 names,
@@ -161,14 +156,14 @@ class TopicDiff:
             if not renumbers:  # else a lost row looks like one that the application has deleted
                 self._find_lost()
             self._require_dump_after_flush(start.cursor)
-            self.losses = known_losses(config, journal, ledger)
+            self.losses = known_losses(context, ledger)
         except BaseException:
             self.close()
             raise
 
     def is_current(self) -> bool:
         """Return whether nothing was written to the topics since the comparison."""
-        _, spans = tag_topics(self._config, self._journal, self._brokers, self._named)
+        _, spans = tag_topics(self._context, self._named)
         return _ends(spans) == _ends(self._spans)
 
     def deletes_rows(self) -> bool:
@@ -194,13 +189,13 @@ class TopicDiff:
 
     def _needs_cut_over(self, why: str) -> OperatorError:
         return OperatorError(
-            f"journal {self._journal}: {why}, and re-anchoring could publish events twice",
+            f"journal {self._context.name}: {why}, and re-anchoring could publish events twice",
             "stop the connector and run `bridge cut-over`",
             code="reanchor-refused",
         )
 
     def _has_other_identity(self, cursors: Sequence[Cursor]) -> bool:
-        with closing(open_health(self._config, self._journal)) as health:
+        with closing(self._context.open_health()) as health:
             return any(health.identity_problem(cursor.identity) for cursor in cursors)
 
     def _renumber(
@@ -213,10 +208,10 @@ class TopicDiff:
         by_payload: bool,
     ) -> None:
         """Give the rows the numbers that an earlier installation has published, if there is one."""
-        with EarlierEvents(self._config, self._journal, by_payload=by_payload) as earlier:
-            if not earlier.add_published(self._brokers, topics, cut_over) and not has_run:
+        with EarlierEvents(self._context, by_payload=by_payload) as earlier:
+            if not earlier.add_published(topics, cut_over) and not has_run:
                 return
-            rows = (row for row, _ in rows_from(self._config, self._journal, start.cursor))
+            rows = (row for row, _ in rows_from(self._context, start.cursor))
             with _refusing_unproven(start):
                 self.renumbering = earlier.renumbering(rows, keeps_uncertain=self._skips_unknown)
             self._is_renumbered, self.uncertain = True, earlier.uncertain
@@ -242,11 +237,11 @@ class TopicDiff:
             raise start.refusal("none of its events after that position is in the topics")
 
     def _read_journal(self, start: Cursor) -> None:
-        names = topic_names(self._config, self._journal)
+        names = self._context.names
         # A later installation's copy of an existing row has the time of `bridge init`.
-        copied = self._config.journals[self._journal].install == "outbox"
+        copied = self._context.journal.install == "outbox"
         copied = copied and not self._is_renumbered
-        for stored, is_backfill in rows_from(self._config, self._journal, start):
+        for stored, is_backfill in rows_from(self._context, start):
             row = renumbered(stored, self.renumbering) if self.renumbering else stored
             # Without a time column, a copy has the time of its insert, other rows that of the read.
             is_timed = self._has_time_column or (copied and not is_backfill)
@@ -292,8 +287,8 @@ class TopicDiff:
         return bool(self._retention.suspects(topic, pid, earlier_in, time_ms))
 
     def _find_lost(self) -> None:
-        names, after = topic_names(self._config, self._journal), None
-        with closing(open_source(self._config, self._journal, None)) as stored:
+        names, after = self._context.names, None
+        with closing(open_source(self._context, None)) as stored:
             source = RenumberedSource(stored, self.renumbering) if self.renumbering else stored
             while entities := self._index.unexplained(after):
                 rows = (
@@ -318,34 +313,34 @@ class TopicDiff:
             return
         # Only a mismatch reports the marker, and the cursors may be lost.
         unknown = replace(start.identity, witness=new_token())
-        with closing(open_health(self._config, self._journal)) as health:
+        with closing(self._context.open_health()) as health:
             problem = health.identity_problem(unknown)
         if isinstance(problem, FlushedProblem):
             raise FlushedError(
-                f"journal {self._journal}: {FLUSHED}, and lacks the events of all {lost} records "
-                "in its topics; projections would apply these deleted events again",
+                f"journal {self._context.name}: {FLUSHED}, and lacks the events of all {lost} "
+                "records in its topics; projections would apply these deleted events again",
                 AFTER_FLUSH,
                 code="reanchor-refused",
             )
 
 
 def _unlisted_topics(
-    config: Config, journal: str, start: StartPoint, cursors: Sequence[Cursor]
+    context: JournalContext, start: StartPoint, cursors: Sequence[Cursor]
 ) -> set[str] | None:
     """Return the topics to read besides those of the cursors; None if the names tell them all."""
-    names = topic_names(config, journal)
+    names = context.names
     if not names.is_known_by_use_alone:
         return None
-    if are_topics_known(config, cursors):
+    if are_topics_known(context.config, cursors):
         return set()
     with _refusing_unproven(start):
-        rows = rows_from(config, journal, start.cursor)
+        rows = rows_from(context, start.cursor)
         return {topic for row, _ in rows for topic in names.of_tags(row.tags)}
 
 
-def _is_unread(config: Config, journal: str) -> bool:
+def _is_unread(context: JournalContext) -> bool:
     """Return whether the journal has a trigger's outbox that this app has never read."""
-    if (state := open_outbox_state(config, journal)) is None:
+    if (state := open_outbox_state(context.config, context.name)) is None:
         return False
     with closing(state):
         return not state.is_registered()

@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.errors import OperatorError
-from bridge.journals.registry import open_installer
+from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.seal import seal_of
 
 __all__ = ["LogLoss", "find_log_loss"]
@@ -63,9 +62,9 @@ class LogLoss:
             )
 
 
-def find_log_loss(config: Config, journal: str, cursors: Sequence[Cursor]) -> LogLoss:
+def find_log_loss(context: JournalContext, cursors: Sequence[Cursor]) -> LogLoss:
     """Return the loss, given the cursors of all shards."""
-    if (seal := seal_of(config, journal)) is not None:
+    if (seal := seal_of(context.config, context.name)) is not None:
         try:
             if cursors and len(seal.new_positions(cursors) or ()) == len(cursors):
                 return LogLoss()
@@ -73,5 +72,5 @@ def find_log_loss(config: Config, journal: str, cursors: Sequence[Cursor]) -> Lo
             return LogLoss(gap=f"its seal was broken ({e.what})")
     slowest = furthest_behind(cursors)
     position = slowest.position if slowest else None
-    installer = open_installer(config, journal)
+    installer = context.open_installer()
     return LogLoss(installer.log_gap(position), installer.skipped_by_new_cursor(position))

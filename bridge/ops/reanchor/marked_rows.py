@@ -2,23 +2,23 @@
 
 from contextlib import closing
 
-from bridge.config import Config
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
+from bridge.ops.context import JournalContext
 
 __all__ = ["describe_marked_rows"]
 
 
-def describe_marked_rows(config: Config, journal: str) -> list[str]:
+def describe_marked_rows(context: JournalContext) -> list[str]:
     """Return lines for the operator; none if no row is marked.
 
     Raises:
         BridgeError: the database cannot be read.
     """
-    layout = config.journals[journal].effective_layout
+    layout = context.journal.effective_layout
     if layout.sent is None:
         return []
-    with closing(open_outbox_table(config, journal)) as table:
+    with closing(open_outbox_table(context.config, context.name)) as table:
         note, now = parse_note(table.noted_marks()), table.marks()
     if not now.sent:
         return []

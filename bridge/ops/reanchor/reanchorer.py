@@ -13,7 +13,7 @@ from bridge.envelope.given_up import LossCause, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
-from bridge.journals.registry import open_installer, open_outbox_state
+from bridge.journals.registry import open_outbox_state
 from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
@@ -63,13 +63,13 @@ class Reanchorer(CursorReset):
         self._by_number = by_number
         self._if_unknown = if_unknown
         self._drops_events = drop_events
-        self._reads_log = config.journals[journal].ordering in {"wal", "binlog"}
-        self._or_marked = " or marked" if config.journals[journal].effective_layout.sent else ""
+        self._reads_log = self._context.journal.ordering in {"wal", "binlog"}
+        self._or_marked = " or marked" if self._context.journal.effective_layout.sent else ""
         self._log_loss = (
-            find_log_loss(config, journal, self._cursors) if self._reads_log else LogLoss()
+            find_log_loss(self._context, self._cursors) if self._reads_log else LogLoss()
         )
         lacks_log = self._log_loss.gap is not None
-        self._marked_rows = describe_marked_rows(config, journal) if lacks_log else []
+        self._marked_rows = describe_marked_rows(self._context) if lacks_log else []
         self._comparison = self._compare(report)
 
     @property
@@ -89,15 +89,15 @@ class Reanchorer(CursorReset):
         """Raise `OperatorError` if events may be lost or duplicated, and no option allows that."""
         if self._reads_log and not self._drops_events:
             self._log_loss.require_none(
-                self._journal,
+                self._context.name,
                 deletes_rows=self._comparison.deletes_rows(),
                 or_marked=self._or_marked,
             )
         if self._if_unknown is None and (count := self._comparison.uncertain):
             raise OperatorError(
-                f"journal {self._journal}: the trigger was installed again, and {count} rows have "
-                "the key and payload of a record, but no time or event id that shows whether they "
-                "are the same events",
+                f"journal {self._context.name}: the trigger was installed again, and {count} rows "
+                "have the key and payload of a record, but no time or event id that shows whether "
+                "they are the same events",
                 "add `--if-unknown skip` if the relay had published them, which loses a new event "
                 "that equals a deleted one, or `--if-unknown publish`, which publishes them all "
                 "again",
@@ -105,9 +105,9 @@ class Reanchorer(CursorReset):
             )
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_AGE)):
             raise OperatorError(
-                f"journal {self._journal}: {count} rows have no record, and may predate `start: "
-                "now`: they have no id or time above those at the first `bridge init`, but may "
-                "have been committed later",
+                f"journal {self._context.name}: {count} rows have no record, and may predate "
+                "`start: now`: they have no id or time above those at the first `bridge init`, but "
+                "may have been committed later",
                 "add `--if-unknown publish`, which also publishes the rows from before the first "
                 "`bridge init` unless you delete them first, or `--if-unknown skip`, which loses "
                 "the later ones; `--dry-run --report FILE` lists them",
@@ -115,8 +115,8 @@ class Reanchorer(CursorReset):
             )
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN)):
             raise OperatorError(
-                f"journal {self._journal}: {count} events have no record, but the topics' first "
-                "records were deleted, so it is unknown whether they were published",
+                f"journal {self._context.name}: {count} events have no record, but the topics' "
+                "first records were deleted, so it is unknown whether they were published",
                 "add `--if-unknown skip` if the relay had published them, or `--if-unknown "
                 "publish`, which may duplicate them; `--dry-run --report FILE` lists them. After "
                 "`pg_upgrade` or a planned failover, use --same-history",
@@ -137,7 +137,7 @@ class Reanchorer(CursorReset):
             notes |= given_up_note(LossCause.REANCHOR, time.time_ns() // 1_000_000)
         self._begin(notes)
         if self._reads_log:
-            open_installer(self._config, self._journal).accept_log_gap()
+            self._context.open_installer().accept_log_gap()
         if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
             self.close()
             self._comparison = self._compare()
@@ -155,7 +155,7 @@ class Reanchorer(CursorReset):
     def _unseen(self) -> list[str]:
         """Describe the events that this re-anchoring cannot read."""
         unseen = [*self._log_loss.lines(), *self._marked_rows]
-        if self._config.journals[self._journal].capabilities.numbers_events:
+        if self._context.journal.capabilities.numbers_events:
             unseen = unseen or [_NOT_RECOVERED]
         if self._comparison.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
@@ -168,15 +168,13 @@ class Reanchorer(CursorReset):
 
     def _store_renumbering(self) -> None:
         numbers = self._comparison.renumbering
-        if numbers and (state := open_outbox_state(self._config, self._journal)):
+        if numbers and (state := open_outbox_state(self._context.config, self._context.name)):
             with closing(state):
                 state.renumber(numbers)
 
     def _compare(self, report: TextIO | None = None) -> TopicDiff:
         return TopicDiff(
-            self._config,
-            self._journal,
-            self._brokers,
+            self._context,
             self._start,
             by_number=self._by_number,
             report=report,

@@ -7,17 +7,15 @@ the event id if both sides have one. Equal events of one key are matched in thei
 import time
 from collections.abc import Iterable, Iterator
 
-from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.cut_over import CutOver, event_id_digest
 from bridge.envelope.digest import RowDigests, stored_digests
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.journals.shared.renumbering import Renumbering
-from bridge.kafka.admin.topics import dead_letter_topic_name
-from bridge.kafka.client.brokers import Brokers
-from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, own_source
+from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header
 from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import read_offset_ranges, read_records
+from bridge.ops.audit.topics import read_records
+from bridge.ops.context import JournalContext
 
 __all__ = ["EarlierEvents"]
 
@@ -44,28 +42,24 @@ class EarlierEvents(TempDatabase):
         uncertain: the number of rows that only key and payload tie to a record.
     """
 
-    def __init__(self, config: Config, journal: str, *, by_payload: bool) -> None:
+    def __init__(self, context: JournalContext, *, by_payload: bool) -> None:
         super().__init__(_TABLES)
-        self._config = config
-        self._journal = journal
-        has_time = config.journals[journal].effective_layout.timestamp is not None
+        self._context = context
+        has_time = context.journal.effective_layout.timestamp is not None
         self._contents = RowDigests() if has_time and not by_payload else None
-        self._id_column = id_column(config, journal)
+        self._id_column = id_column(context)
         self.uncertain = 0
 
-    def add_published(
-        self, brokers: Brokers, topics: Iterable[str], cut_over: CutOver | None
-    ) -> int:
+    def add_published(self, topics: Iterable[str], cut_over: CutOver | None) -> int:
         """Add the records and dead letters; return the highest sequence number, or 0.
 
         Raises:
             BridgeError: the brokers cannot be read.
         """
-        config, journal = self._config, self._journal
-        own = own_source(config, journal) if cut_over else None
-        self._add_topics(brokers, topics, id_header(config, journal), own, is_letter=False)
-        letters = [dead_letter_topic_name(config.app, journal)]
-        self._add_topics(brokers, letters, self._id_column, None, is_letter=True)
+        own = self._context.source if cut_over else None
+        self._add_topics(topics, id_header(self._context), own, is_letter=False)
+        letters = [self._context.dead_letter_topic]
+        self._add_topics(letters, self._id_column, None, is_letter=True)
         left = cut_over.events() if cut_over else ()
         self._insert(_ADD, ((pid, None, id_, number, False) for _, pid, number, id_ in left))
         return int(self._rows("SELECT coalesce(max(number), 0) FROM known")[0][0])
@@ -112,17 +106,16 @@ class EarlierEvents(TempDatabase):
 
     def _add_topics(
         self,
-        brokers: Brokers,
         names: Iterable[str],
         header: str,
         own: bytes | None,
         *,
         is_letter: bool,
     ) -> None:
-        counts = {name: facts.partitions for name, facts in brokers.topics.facts(names).items()}
-        spans, whole = read_offset_ranges(brokers.settings, counts), self._contents is not None
+        settings, spans = self._context.brokers.settings, self._context.whole_topics(names)
+        whole = self._contents is not None
         records = read_records(
-            brokers.settings, spans, contents=whole, parts=not whole, id_header=header, source=own
+            settings, spans, contents=whole, parts=not whole, id_header=header, source=own
         )
         self._insert(
             _ADD,

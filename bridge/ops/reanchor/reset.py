@@ -11,16 +11,15 @@ from bridge.core.relay.reanchoring import begin_reanchoring, finish_reanchoring
 from bridge.envelope.parked_codec import note_key
 from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.envelope.routing import require_same_routing
-from bridge.journals.ports.journal import JournalReader, PageLimits
-from bridge.journals.registry import open_journal
+from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import routing_of
 from bridge.logs import get_logger
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
-from bridge.ops.cursors.show import read_cursors
 from bridge.ops.reanchor.start_point import find_start_point
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.factory import process_name
 from bridge.relay.shard.internal_topics import ensure_internal_topics
 from bridge.relay.shard.ports import RowFilter
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -45,29 +44,22 @@ class CursorReset:
     _obeys_start = True
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers = brokers_of(config)
+        self._context = context = JournalContext(config, journal, brokers_of(config))
         self._owner = process_name()
-        require_no_running_relays(config, journal, brokers)
-        self._cursors = [one.cursor for one in read_cursors(config, journal, brokers.topics)]
+        self._context.require_no_running_relays()
+        self._cursors = [one.cursor for one in self._context.cursors()]
         for cursor in self._cursors:
             require_same_routing(cursor, routing_of(config, journal))
         self._start = find_start_point(
-            config,
-            journal,
-            self._cursors,
-            brokers.topics,
-            self._owner,
-            obeys_start=self._obeys_start,
+            context, self._cursors, context.topics, self._owner, obeys_start=self._obeys_start
         )
         self._shards = self._start.cursor.shards
 
     def _begin(self, notes: Mapping[str, bytes]) -> None:
         """Reset and flag every cursor. The notes are committed with the first."""
-        config, journal = self._config, self._journal
-        require_no_running_relays(config, journal, self._brokers)
-        ensure_internal_topics(self._brokers.topics, config, journal, self._shards)
+        config, journal = self._context.config, self._context.name
+        self._context.require_no_running_relays()
+        ensure_internal_topics(self._context.topics, config, journal, self._shards)
         for shard in range(self._shards):
             self._commit(shard, self._mark(shard), self._note_records(shard, notes))
         # Reset the outbox's purge checkpoint, now that no cursor needs purged rows.
@@ -81,7 +73,7 @@ class CursorReset:
         step = ReshardingStep(change, row_filter=row_filter)
         role = RelayRole(self._owner, self._shards, until_caught_up=True, step=step)
         factory = KafkaShardFactory(
-            self._config, self._journal, self._brokers, role, ThreadRuntime()
+            self._context.config, self._context.name, self._context.brokers, role, ThreadRuntime()
         )
         factory.prepare()
         for shard in range(self._shards):
@@ -98,11 +90,10 @@ class CursorReset:
     def _commit(
         self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
     ) -> None:
-        config, journal, brokers = self._config, self._journal, self._brokers
-        commit_fenced(config, journal, shard, brokers, change, records, skip_unidentified=True)
+        commit_fenced(self._context, shard, change, records, skip_unidentified=True)
 
     def _parked_record(self, shard: int, key: bytes, value: bytes) -> OutboundRecord:
-        topic = parked_topic_name(self._config.app, self._journal)
+        topic = parked_topic_name(self._context.config.app, self._context.name)
         return OutboundRecord(topic, shard, key, value, SEND_TIME, [])
 
     def _note_records(self, shard: int, notes: Mapping[str, bytes]) -> Sequence[OutboundRecord]:
@@ -122,10 +113,4 @@ class CursorReset:
             return journal.renew_witness(journal.attach(self._start.cursor).identity)
 
     def _open(self, shard: int = 0, *, writes_checkpoint: bool) -> JournalReader:
-        return open_journal(
-            self._config,
-            self._journal,
-            PageLimits(1, 1),
-            shard,
-            writes_checkpoint=writes_checkpoint,
-        )
+        return self._context.open_probe(shard, writes_checkpoint=writes_checkpoint)

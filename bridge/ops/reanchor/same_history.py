@@ -17,18 +17,16 @@ from bridge.envelope.given_up import LossCause
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import ErrorCode, OperatorError
-from bridge.journals.ports.journal import JournalReader, PageLimits
-from bridge.journals.registry import open_journal
+from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
-from bridge.kafka.client.brokers import Brokers, brokers_of
-from bridge.kafka.factory import cut_over_of, read_parked
-from bridge.ops.audit.journal_rows import own_source
+from bridge.kafka.client.brokers import brokers_of
+from bridge.ops.audit.journal_topics import journal_topics
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
+from bridge.ops.audit.topics import TopicRecord, read_records
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import commit_fenced
-from bridge.ops.cursors.show import journal_topics, read_cursors
 from bridge.ops.reanchor.seal import seal_of
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.factory import process_name
 from bridge.relay.shard.loss_notes import LossNotes
 
 __all__ = ["SameHistoryReanchorer"]
@@ -58,11 +56,9 @@ class SameHistoryReanchorer:
     """
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers_of(config)
-        require_no_running_relays(config, journal, self._brokers)
-        found = read_cursors(config, journal, self._brokers.topics)
+        self._context = JournalContext(config, journal, brokers_of(config))
+        self._context.require_no_running_relays()
+        found = self._context.cursors()
         if not found:
             raise OperatorError(
                 f"journal {journal} has no cursors to resume from",
@@ -114,10 +110,10 @@ class SameHistoryReanchorer:
             moved = replace(adopted, owner=owner, identity=identity, last_events=None)
             change = partial(self._moved, expected=cursor, moved=moved)
             notes = self._loss_notes() if cursor.shard == 0 else ()
-            commit_fenced(self._config, self._journal, cursor.shard, self._brokers, change, notes)
+            commit_fenced(self._context, cursor.shard, change, notes)
 
     def _loss_notes(self) -> Sequence[OutboundRecord]:
-        notes = LossNotes((parked_topic_name(self._config.app, self._journal), 0))
+        notes = LossNotes((parked_topic_name(self._context.config.app, self._context.name), 0))
         if self.caveat:
             notes.add(LossCause.REANCHOR, time.time_ns() // 1_000_000)
         return notes.records()
@@ -127,13 +123,13 @@ class SameHistoryReanchorer:
         with closing(self._open(0)) as journal:
             for cursor in self._cursors:
                 if cursor.resharding is not None:
-                    raise unfinished(self._journal, cursor.resharding)
+                    raise unfinished(self._context.name, cursor.resharding)
                 adopted = self._adopted(cursor)
                 journal.attach(adopted)
                 # fails if the database predates the cursor
                 journal.read(adopted.position, settle=False)
             if self._sealed is None:  # a seal is written after the last event
-                require_last_records(self._config, self._journal, self._brokers, journal)
+                require_last_records(self._context, journal)
 
     def _adopted(self, cursor: Cursor) -> Cursor:
         """Return the cursor for the present database. A new slot has removed the old witnesses."""
@@ -151,18 +147,12 @@ class SameHistoryReanchorer:
             return journal.renew_witness(journal.attach(cursor).identity)
 
     def _open(self, shard: int, *, writes_checkpoint: bool = True) -> JournalReader:
-        return open_journal(
-            self._config,
-            self._journal,
-            PageLimits(1, 1),
-            shard,
-            writes_checkpoint=writes_checkpoint,
-        )
+        return self._context.open_probe(shard, writes_checkpoint=writes_checkpoint)
 
     def _moved(self, found: Cursor | None, expected: Cursor, moved: Cursor) -> Cursor:
         if found != expected:
             raise OperatorError(
-                f"journal {self._journal}: its cursors changed while this command ran",
+                f"journal {self._context.name}: its cursors changed while this command ran",
                 "make sure that no relay and no other command is running, then run it again",
                 code="command-refused",
             )
@@ -175,9 +165,7 @@ def _renamed(cursor: Cursor, found: JournalIdentity) -> Cursor:
     return replace(cursor, identity=named)
 
 
-def require_last_records(
-    config: Config, name: str, brokers: Brokers, journal: JournalReader
-) -> None:
+def require_last_records(context: JournalContext, journal: JournalReader) -> None:
     """Compare the last records of each partition with the journal.
 
     Args:
@@ -186,19 +174,15 @@ def require_last_records(
     Raises:
         OperatorError: the journal lacks one of these events, or has different content for it.
     """
-    topics = brokers.topics
-    found = topics.facts(journal_topics(config, name, topics))
-    spans = read_offset_ranges(
-        brokers.settings, {one.name: one.partitions for one in found.values()}
-    )
+    spans = context.whole_topics(journal_topics(context))
     tails = {
         partition: (max(begin, end - TAIL_OFFSETS), end)
         for partition, (begin, end) in spans.items()
     }
-    ledger = read_parked(config, name, topics, brokers.settings)
+    ledger = context.ledger()
     contents, absent = RowDigests(), dict[tuple[bytes, int], TopicRecord]()
-    source = own_source(config, name) if cut_over_of(config, name, ledger.notes) else None
-    for record in read_records(brokers.settings, tails, contents=True, source=source):
+    source = context.source if context.cut_over(ledger.notes) else None
+    for record in read_records(context.brokers.settings, tails, contents=True, source=source):
         if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
             continue
         pid, number = record.key.decode("utf-8", "surrogatepass"), record.sequence_nr
@@ -206,16 +190,16 @@ def require_last_records(
         if not rows:
             absent[record.key, number] = record
         elif contents.of(rows[0]) != record.content:
-            raise _diverged(name, record, "has a different event with that sequence number")
+            raise _diverged(context.name, record, "has a different event with that sequence number")
     if absent:
-        _require_not_lost(config, name, absent)
+        _require_not_lost(context, absent)
 
 
 def _require_not_lost(
-    config: Config, name: str, absent: dict[tuple[bytes, int], TopicRecord]
+    context: JournalContext, absent: dict[tuple[bytes, int], TopicRecord]
 ) -> None:
     """Require that events which the reader no longer returns were purged or deleted, not lost."""
-    with closing(open_source(config, name, None)) as source:
+    with closing(open_source(context, None)) as source:
         entities = sorted({pid for pid, _ in absent})
         for row in source.rows_of(entities):
             absent.pop((row.persistence_id, row.sequence_nr), None)
@@ -224,7 +208,7 @@ def _require_not_lost(
     for (pid, number), record in absent.items():
         known = any(one == pid and first <= number <= last for one, first, last in purged)
         if number >= kept.get(pid, 0) and not known:
-            raise _diverged(name, record, "lacks it")
+            raise _diverged(context.name, record, "lacks it")
 
 
 def _is_lost(ledger: ParkedLedger, record: TopicRecord) -> bool:

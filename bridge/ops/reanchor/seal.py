@@ -14,8 +14,7 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.ports.seal import Seal, Sealable
 from bridge.journals.registry import open_journal, open_outbox
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.cursors.show import read_cursors
-from bridge.relay.factory import require_no_running_relays
+from bridge.ops.context import JournalContext
 
 __all__ = ["apply_seal", "seal_of"]
 
@@ -41,9 +40,9 @@ def apply_seal(config: Config, journal: str, seal: Seal, accepted: Collection[st
         OperatorError: the journal may have unpublished events, or a writer cannot be kept out.
         BridgeError: the database or the brokers cannot be read.
     """
-    brokers = brokers_of(config)
-    require_no_running_relays(config, journal, brokers)
-    cursors = [one.cursor for one in read_cursors(config, journal, brokers.topics)]
+    context = JournalContext(config, journal, brokers_of(config))
+    context.require_no_running_relays()
+    cursors = [one.cursor for one in context.cursors()]
     for cursor in cursors:
         if cursor.resharding is not None:
             raise unfinished(journal, cursor.resharding)
@@ -53,19 +52,19 @@ def apply_seal(config: Config, journal: str, seal: Seal, accepted: Collection[st
             "run `bridge relay --until-caught-up`, then this command again",
             code="command-refused",
         )
-    seal.apply(cursors, partial(_end_without_events, config, journal), accepted)
+    seal.apply(cursors, partial(_end_without_events, context), accepted)
 
 
-def _end_without_events(config: Config, journal: str, cursor: Cursor) -> Position:
+def _end_without_events(context: JournalContext, cursor: Cursor) -> Position:
     """Read on as the shard's relay would. A cursor without new events may be far from the end."""
     shard = Shard(cursor.shard, cursor.shards)
-    with closing(open_journal(config, journal, _PAGE, cursor.shard)) as reader:
+    with closing(open_journal(context.config, context.name, _PAGE, cursor.shard)) as reader:
         position = reader.attach(cursor).position
         while True:
             page = reader.read(position, settle=True)
             if any(shard.owns(row.persistence_id) for row in page.rows):
                 raise OperatorError(
-                    f"journal {journal} has events that no relay has published",
+                    f"journal {context.name} has events that no relay has published",
                     "stop the writers, end a pause with `bridge resume`, and let the relays catch "
                     "up or run `bridge relay --until-caught-up`; then run this again",
                     code="command-refused",

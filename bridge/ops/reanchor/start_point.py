@@ -6,7 +6,6 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import Position
@@ -15,9 +14,8 @@ from bridge.core.relay.reanchoring import begin_reanchoring, reanchor_origin, sk
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.ports.journal import PageLimits
-from bridge.journals.registry import open_health, open_journal
 from bridge.kafka.admin.topic_identity import require_same_topic
+from bridge.ops.context import JournalContext
 
 __all__ = ["StartPoint", "find_start_point"]
 
@@ -57,8 +55,7 @@ class StartPoint:
 
 
 def find_start_point(
-    config: Config,
-    journal: str,
+    context: JournalContext,
     cursors: Sequence[Cursor],
     topics: _Topics,
     owner: str,
@@ -77,21 +74,21 @@ def find_start_point(
     """
     for one in cursors:
         if one.resharding is not None and not one.resharding.reanchors:
-            raise unfinished(journal, one.resharding)
+            raise unfinished(context.name, one.resharding)
     ids = _topic_ids(cursors, topics)
     known = cursors[0] if cursors else None
-    attached = _attached(config, journal, cursors)
-    from_beginning = obeys_start and config.journals[journal].start == "beginning"
+    attached = _attached(context, cursors)
+    from_beginning = obeys_start and context.journal.start == "beginning"
     position = (
         attached.position
         if from_beginning
-        else reanchor_origin(journal, known, attached.identity, attached.position)
+        else reanchor_origin(context.name, known, attached.identity, attached.position)
     )
     first = Cursor(
-        app=config.app,
-        journal=journal,
+        app=context.config.app,
+        journal=context.name,
         shard=0,
-        shards=config.relay.shards,
+        shards=context.config.relay.shards,
         owner=owner,
         identity=attached.identity,
         origin=position,
@@ -100,11 +97,11 @@ def find_start_point(
         rows=0,
         committed_at_ms=time.time_ns() // 1_000_000,
     )
-    history = config.journals[journal].install is not None
+    history = context.journal.install is not None
     unproven = (
         not last_number(position)  # such a position was found in this database
         and skips_events(position, history=history)
-        and _may_predate(config, journal, cursors, position, ids)
+        and _may_predate(context, cursors, position, ids)
     )
     cursor = begin_reanchoring(known or first, position, attached.identity, owner, ids)
     return StartPoint(cursor, ids, unproven)
@@ -119,19 +116,18 @@ def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
     return {name: facts.topic_id for name, facts in found.items()}
 
 
-def _attached(config: Config, journal: str, cursors: Sequence[Cursor]) -> Attached:
-    reader = open_journal(config, journal, PageLimits(1, 1), writes_checkpoint=False)
+def _attached(context: JournalContext, cursors: Sequence[Cursor]) -> Attached:
+    reader = context.open_probe()
     with closing(reader):
         # A reader that sees a cursor fail refuses to count from the same numbers again.
-        for cursor in cursors if config.journals[journal].capabilities.numbers_events else ():
+        for cursor in cursors if context.journal.capabilities.numbers_events else ():
             with suppress(OperatorError, SetupError):
                 reader.attach(cursor)
         return reader.attach(None)
 
 
 def _may_predate(
-    config: Config,
-    journal: str,
+    context: JournalContext,
     cursors: Sequence[Cursor],
     position: Position,
     topic_ids: Mapping[str, str],
@@ -144,14 +140,14 @@ def _may_predate(
     slowest = furthest_behind(cursors)
     if slowest is None:
         return False
-    with closing(open_health(config, journal)) as health:
+    with closing(context.open_health()) as health:
         if all(cursor.resharding is None for cursor in cursors):  # else an earlier run checked
             # Records commit together with the cursors, so an unchanged topic holds everything
             # before them. A restored or recreated topic may lack anything.
             same = all(topic_ids.get(topic.name) == topic.topic_id for topic in slowest.topics)
             if why := health.purge_problem(slowest.position if same else position):
                 raise OperatorError(
-                    f"journal {journal} has `start: now` ({position}), its outbox is purged, "
+                    f"journal {context.name} has `start: now` ({position}), its outbox is purged, "
                     f"and the topics may lack events that were in it: {why}",
                     f"restore the topics with their newest records, or {_RESET_HINT}",
                     code="reanchor-refused",

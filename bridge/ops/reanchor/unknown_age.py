@@ -2,13 +2,13 @@
 
 from contextlib import ExitStack, closing
 
-from bridge.config import Config
 from bridge.envelope.cut_over import event_id_digest
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_verify_source
 from bridge.ops.audit.event_numbers import EventIdentity
 from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.context import JournalContext
 
 __all__ = ["RowsOfUnknownAge"]
 
@@ -21,11 +21,11 @@ class RowsOfUnknownAge(TempDatabase):
     It also has the rows that `bridge init` has proven old, but those are in no backfill.
     """
 
-    def __init__(self, config: Config, journal: str) -> None:
+    def __init__(self, context: JournalContext) -> None:
         super().__init__(_TABLES)
         with ExitStack() as on_failure:
             on_failure.callback(self.close)
-            with closing(open_verify_source(config, journal, None, NoHeads)) as table:
+            with closing(open_verify_source(context.config, context.name, None, NoHeads)) as table:
                 rows = (
                     (row.persistence_id, event_id_digest((row.event_id or "").encode()))
                     for row in table.rows()

@@ -1,7 +1,7 @@
 """What a count of rows that bypassed the trigger means for the operator."""
 
-from bridge.config import Config
 from bridge.journals.ports.findings import Finding, error, warning
+from bridge.ops.context import JournalContext
 from bridge.ops.text import at_least
 
 __all__ = ["BYPASSED_LIMIT", "bypassed_finding"]
@@ -9,10 +9,10 @@ __all__ = ["BYPASSED_LIMIT", "bypassed_finding"]
 BYPASSED_LIMIT = 1_000
 
 
-def bypassed_finding(config: Config, journal: str, rows: int) -> Finding:
+def bypassed_finding(context: JournalContext, rows: int) -> Finding:
     """Return an error; for events without sequence numbers, whose count is no proof, a warning."""
-    counted = f"journal {journal}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows"
-    if config.journals[journal].effective_layout.sequence_nr:
+    counted = f"journal {context.name}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows"
+    if context.journal.effective_layout.sequence_nr:
         return error(
             f"{counted} bypassed the installation and will not be relayed",
             "check whether a trigger is or was disabled; `bridge init` repairs it, but the rows "

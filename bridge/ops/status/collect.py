@@ -22,22 +22,19 @@ from bridge.journals.ports.health import (
     RetainedLog,
     StandbySlot,
 )
-from bridge.journals.registry import open_health, open_installer
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.membership import GroupMember
 from bridge.kafka.factory import (
-    kafka_topics,
     pause_store,
     published_heads,
-    read_parked,
     relay_group,
 )
 from bridge.kafka.state.cursors import CommittedCursor
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.show import (
     backfills_by_id,
     identity_mismatch,
-    read_cursors,
     read_cursors_or_fail,
     slowest_cursor,
 )
@@ -122,20 +119,20 @@ def collect_status(config: Config, journal: str) -> JournalStatus:
     Raises:
         BridgeError: the brokers cannot be reached.
     """
-    return _Collector(config, journal).collect()
+    return _Collector(JournalContext(config, journal)).collect()
 
 
 def unpublished_rows(
-    config: Config, journal: str, health: JournalHealth, cursor: Cursor | None
+    context: JournalContext, health: JournalHealth, cursor: Cursor | None
 ) -> Lag | None:
     """Count the unpublished rows. Return None for ``start: now`` without a cursor."""
     if cursor is not None:
-        return _lag_after(config, journal, health, cursor)
-    wants_all = config.journals[journal].start == "beginning"
+        return _lag_after(context, health, cursor)
+    wants_all = context.journal.start == "beginning"
     return health.lag(None, LAG_LIMIT) if wants_all else None
 
 
-def _lag_after(config: Config, journal: str, health: JournalHealth, cursor: Cursor) -> Lag:
+def _lag_after(context: JournalContext, health: JournalHealth, cursor: Cursor) -> Lag:
     """Count from a later cursor if the relays have released the log since this one was read."""
     for _ in range(_CURSOR_REREADS):
         try:
@@ -143,7 +140,7 @@ def _lag_after(config: Config, journal: str, health: JournalHealth, cursor: Curs
         except BridgeError as e:
             if e.code != "log-lost":
                 raise
-            found = read_cursors(config, journal, kafka_topics(config))
+            found = context.cursors()
             latest = furthest_behind(one.cursor for one in found)
             if latest is None or latest.position == cursor.position:
                 raise
@@ -151,28 +148,26 @@ def _lag_after(config: Config, journal: str, health: JournalHealth, cursor: Curs
     return health.lag(cursor.position, LAG_LIMIT)
 
 
-def open_journal_health(config: Config, journal: str, topics: KafkaTopics) -> JournalHealth:
+def open_journal_health(context: JournalContext) -> JournalHealth:
     """Open a journal's health queries, with the published heads if its ordering needs them."""
-    unordered = not config.journals[journal].capabilities.has_commit_order
-    heads = published_heads(config, journal, topics) if unordered else None
-    return open_health(config, journal, heads)
+    unordered = not context.journal.capabilities.has_commit_order
+    heads = published_heads(context.config, context.name, context.topics) if unordered else None
+    return context.open_health(heads)
 
 
 class _Collector:
-    def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
+    def __init__(self, context: JournalContext) -> None:
+        self._context = context
         self._problems: list[str] = []
 
     def collect(self) -> JournalStatus:
-        settings = self._config.journals[self._journal]
-        topics = kafka_topics(self._config)
-        cursors = self._cursors(topics)
+        settings = self._context.journal
+        cursors = self._cursors()
         found = slowest_cursor(cursors)
-        parked, lost_events = self._parked(topics)
+        parked, lost_events = self._parked()
         seen = _PartialResults()
         failure = None
-        health = open_journal_health(self._config, self._journal, topics)
+        health = open_journal_health(self._context)
         try:
             self._query_identity(health, cursors, seen)
             self._query_journal(health, found.cursor if found else None, seen)
@@ -182,13 +177,13 @@ class _Collector:
             health.close()
         discovery = discovery_of((one.cursor.position for one in cursors), settings.watermark)
         return JournalStatus(
-            journal=self._journal,
+            journal=self._context.name,
             database=settings.database,
             layout=settings.layout,
             ordering=discovery.ordering if discovery else settings.effective_ordering,
             cursor=found,
             shards=cursors,
-            relays=relay_group(self._config, self._journal).members(),
+            relays=relay_group(self._context.config, self._context.name).members(),
             lag=seen.lag,
             blockers=seen.blockers,
             identity_ok=seen.identity_ok,
@@ -199,27 +194,27 @@ class _Collector:
             discovery=discovery,
             parked=parked,
             lost_events=lost_events,
-            pause=next(iter(pause_store(self._config, self._journal).active()), None),
+            pause=next(iter(pause_store(self._context.config, self._context.name).active()), None),
             problems=tuple(self._problems),
             failure=failure,
             backfills_by_id=backfills_by_id(settings),
         )
 
-    def _cursors(self, topics: KafkaTopics) -> list[CommittedCursor]:
+    def _cursors(self) -> list[CommittedCursor]:
         try:
-            found = read_cursors_or_fail(self._config, self._journal, topics)
+            found = read_cursors_or_fail(self._context)
         except OperatorError as e:
             self._problems.append(e.what)
             return []
         changes = {one.cursor.resharding for one in found if one.cursor.resharding}
-        self._problems += [unfinished(self._journal, change).what for change in changes]
+        self._problems += [unfinished(self._context.name, change).what for change in changes]
         if slow := slowest_cursor(found):
-            self._problems += _changed_topics(slow.cursor, topics)
+            self._problems += _changed_topics(slow.cursor, self._context.topics)
         return found
 
-    def _parked(self, topics: KafkaTopics) -> tuple[ParkedSummary | None, LostEvents | None]:
+    def _parked(self) -> tuple[ParkedSummary | None, LostEvents | None]:
         try:
-            ledger = read_parked(self._config, self._journal, topics)
+            ledger = self._context.ledger()
             return summary_of(ledger), LostEvents.from_notes(ledger.notes)
         except OperatorError as e:
             self._problems.append(e.what)
@@ -230,7 +225,7 @@ class _Collector:
     ) -> None:
         """Check every shard: a new primary may cover one shard's cursor and not another's."""
         for one in cursors:
-            problem = identity_mismatch(self._config, self._journal, health, one.cursor)
+            problem = identity_mismatch(self._context, health, one.cursor)
             seen.identity_ok = problem is None
             if problem is not None:
                 self._problems.append(problem)
@@ -241,23 +236,23 @@ class _Collector:
     ) -> None:
         seen.kept_log = health.kept_log()
         if seen.kept_log is not None:
-            limit = self._config.journals[self._journal].kept_log_max_bytes
-            found = retained_wal_problems(self._journal, seen.kept_log, limit)
+            limit = self._context.journal.kept_log_max_bytes
+            found = retained_wal_problems(self._context.name, seen.kept_log, limit)
             self._problems += [what for what, _ in found]
         if cursor is not None or not self._problems:
-            seen.lag = unpublished_rows(self._config, self._journal, health, cursor)
+            seen.lag = unpublished_rows(self._context, health, cursor)
         if cursor is not None and seen.lag is not None and seen.lag.rows:
-            self._problems += _too_many_missing(self._journal, cursor.position)
+            self._problems += _too_many_missing(self._context.name, cursor.position)
         seen.standby_slots = health.standby_slots()
         seen.blockers = health.blockers()
         seen.outbox = health.outbox(LAG_LIMIT)
-        installer = open_installer(self._config, self._journal)
+        installer = self._context.open_installer()
         seen.bypassed = installer.bypassed(BYPASSED_LIMIT)
         if seen.bypassed:
-            finding = bypassed_finding(self._config, self._journal, seen.bypassed)
+            finding = bypassed_finding(self._context, seen.bypassed)
             self._problems += [finding.what] if finding.severity == "error" else []
         if cursor is not None and not self._problems:
-            refusal = id_reuse_problem(self._config, self._journal, health, cursor)
+            refusal = id_reuse_problem(self._context, health, cursor)
             self._problems += [refusal.what] if refusal else []
 
 

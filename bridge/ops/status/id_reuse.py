@@ -2,22 +2,20 @@
 
 from contextlib import closing
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import GapsPosition, SequencePosition, WindowPosition
 from bridge.core.model.restore_digests import is_witnessed
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.journal import PageLimits
-from bridge.journals.registry import open_journal
 from bridge.journals.shared.restore_digests import require_last_events
 from bridge.kafka.factory import parked_store
+from bridge.ops.context import JournalContext
 
 __all__ = ["id_reuse_problem"]
 
 
 def id_reuse_problem(
-    config: Config, journal: str, health: JournalHealth, cursor: Cursor
+    context: JournalContext, health: JournalHealth, cursor: Cursor
 ) -> OperatorError | None:
     """Return the error with which a relay would refuse to resume from `cursor`. Writes nothing.
 
@@ -28,10 +26,8 @@ def id_reuse_problem(
     # Attaching to a WAL or binlog would open a replication connection, so leave it to the relay.
     if not (by_id or (isinstance(cursor.position, WindowPosition) and not is_witnessed(cursor))):
         return None
-    parked = parked_store(config, journal, cursor.shard)
-    with closing(
-        open_journal(config, journal, PageLimits(1, 1), writes_checkpoint=False)
-    ) as reader:
+    parked = parked_store(context.config, context.name, cursor.shard)
+    with closing(context.open_probe()) as reader:
         try:
             require_last_events(reader, cursor, reader.attach(cursor), parked.follow)
         except SetupError:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partition_history import PartitionHistory
@@ -13,13 +12,11 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
-from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
-from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import cursor_store, cut_over_of, read_parked, topic_names
 from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.placement import grown_topics
-from bridge.ops.audit.topics import read_offset_ranges
+from bridge.ops.context import JournalContext
 from bridge.ops.verify.report import FindingKind
 from bridge.retry import attempts
 
@@ -88,16 +85,16 @@ class CapturedOffsets:
                 yield FindingKind.DISCARDED, pid, number
 
 
-def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedOffsets:
+def capture_offsets(context: JournalContext) -> CapturedOffsets:
     """Read the state from Kafka, in the order of the attributes of `CapturedOffsets`."""
-    cursors = _cursors(config, journal, brokers)
+    cursors = [one.cursor for one in context.cursors()]
     cursor = furthest_behind(cursors)
-    parked = read_parked(config, journal, brokers.topics, brokers.settings)
-    names = topic_names(config, journal)
-    topics = _tag_topics(brokers.topics, names, f"{config.app}--", cursor)
+    parked = context.ledger()
+    names = context.names
+    topics = _tag_topics(context.topics, names, f"{context.config.app}--", cursor)
     partitions = {name: topics[name].partitions for name in sorted(topics)}
-    spans = read_offset_ranges(brokers.settings, partitions)
-    taken, cut_over = sum(one.rows for one in cursors), cut_over_of(config, journal, parked.notes)
+    spans = context.offset_ranges(partitions)
+    taken, cut_over = sum(one.rows for one in cursors), context.cut_over(parked.notes)
     grown = grown_topics(topics, cursors)
     return CapturedOffsets(
         cursor, taken, parked, partitions, spans, cut_over, grown, names.key_hash
@@ -105,28 +102,19 @@ def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedO
 
 
 def open_at_capture(
-    config: Config, journal: str, brokers: Brokers, captured: CapturedOffsets, *, contents: bool
+    context: JournalContext, captured: CapturedOffsets, *, contents: bool
 ) -> tuple[CapturedOffsets, VerifySource]:
     """Take the journal's snapshot; capture again first if the log after the cursor is gone.
 
     With a new capture, the caller must also read the records that lie `above` the old one.
     """
     return open_current_source(
-        config,
-        journal,
+        context,
         captured,
-        lambda: capture_offsets(config, journal, brokers),
+        lambda: capture_offsets(context),
         lambda one: one.cursor,
         contents=contents,
     )
-
-
-def _cursors(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
-    name = cursor_topic_name(config.app, journal)
-    facts = brokers.topics.facts([name]).get(name)
-    shards = range(facts.partitions if facts else 0)
-    found = [cursor_store(config, journal, one, brokers.settings).latest() for one in shards]
-    return [one for one in found if one is not None and one.in_use]
 
 
 def _tag_topics(

@@ -20,15 +20,13 @@ from contextlib import closing
 
 from cachetools import LRUCache
 
-from bridge.config import Config
 from bridge.core.model.rows import RowKey
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
-from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import topic_names
 from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.progress import ProgressCallback
+from bridge.ops.context import JournalContext
 from bridge.ops.verify.absences import EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, open_at_capture
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
@@ -103,10 +101,8 @@ class RecentSequenceNumbers:
 class IncrementalCheck:
     """Compares the new rows and records of one journal, round after round."""
 
-    def __init__(self, config: Config, journal: str, brokers: Brokers) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers
+    def __init__(self, context: JournalContext) -> None:
+        self._context = context
         self._numbers = TopicInterner()
         self._highest = RecentSequenceNumbers()
         self._last: CapturedOffsets | None = None
@@ -155,20 +151,14 @@ class IncrementalCheck:
         ahead: Spill,
     ) -> CapturedOffsets:
         """Return the capture up to which it has compared, which may be a later one."""
-        config, contents = self._config, not report.keys_only
+        config, contents = self._context.config, not report.keys_only
 
         def add_records(upto: CapturedOffsets, spans: OffsetRanges) -> Comparison:
             comparison = Comparison(
                 report, spill, upto, Selection(), self._numbers, ahead.add_record, only_new=True
             )
             new = read_journal_records(
-                config,
-                self._journal,
-                self._brokers,
-                upto.cut_over,
-                spans,
-                progress=progress,
-                parts=contents,
+                self._context, upto.cut_over, spans, progress=progress, parts=contents
             )
             spill.add_found(self._in_order(comparison.found(new), candidates))
             return comparison
@@ -176,14 +166,12 @@ class IncrementalCheck:
         with Spill() as spill:
             spill.add_found(self._carried_over(captured))
             comparison, done = add_records(captured, self._spans(captured)), captured
-            captured, source = open_at_capture(
-                config, self._journal, self._brokers, done, contents=contents
-            )
+            captured, source = open_at_capture(self._context, done, contents=contents)
             with closing(source):
                 if captured is not done:
                     comparison = add_records(captured, done.above(captured.spans))
                 last = self._last or captured
-                names = topic_names(config, self._journal)
+                names = self._context.names
                 rows = source.rows_since(last.cursor)
                 spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
                 for key in self._without_record(purged, spill, source, names):

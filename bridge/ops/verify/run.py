@@ -26,16 +26,14 @@ A row without a record is not a difference if a cut-over or retention explains i
 import random
 from collections.abc import Container, Iterator
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 from itertools import chain
 
 from bridge.config import Config
 from bridge.core.model.partitioners import java_hash
-from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.kafka.factory import topic_names
-from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.numbered_source import NumberedSource
@@ -43,11 +41,12 @@ from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
+from bridge.ops.audit.topics import TopicRecord, read_records
+from bridge.ops.context import JournalContext
 from bridge.ops.verify.absences import Absences, EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets, open_at_capture
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
-from bridge.ops.verify.report import FindingKind, Report
+from bridge.ops.verify.report import Example, FindingKind, Report
 from bridge.ops.verify.selected_rows import selected_rows
 from bridge.ops.verify.selection import Selection, bucket_count
 from bridge.ops.verify.spill import Spill
@@ -66,10 +65,9 @@ class _DeadLetters(TempDatabase):
     These events were once parked, so an operator may have corrected their outbox copies.
     """
 
-    def __init__(self, brokers: Brokers, topic: str) -> None:
+    def __init__(self, context: JournalContext) -> None:
         super().__init__(_LETTERS_TABLE)
-        self._brokers = brokers
-        self._topic = topic
+        self._context = context
         self._loaded = False
 
     def has(self, persistence_id: bytes, sequence_nr: int) -> bool:
@@ -80,10 +78,8 @@ class _DeadLetters(TempDatabase):
         return bool(self._rows("SELECT 1 FROM letters WHERE pid = ? AND seq = ?", key))
 
     def _load(self) -> None:
-        settings, found = self._brokers.settings, self._brokers.topics.facts([self._topic])
-        spans = read_offset_ranges(
-            settings, {name: facts.partitions for name, facts in found.items()}
-        )
+        settings = self._context.brokers.settings
+        spans = self._context.whole_topics([self._context.dead_letter_topic])
         keys = ((letter.key, letter.sequence_nr) for letter in read_records(settings, spans))
         self._insert("INSERT OR IGNORE INTO letters VALUES (?, ?)", keys)
         self._loaded = True
@@ -108,19 +104,18 @@ def verify(
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    brokers = brokers or brokers_of(config)
-    captured = capture_offsets(config, journal, brokers)
+    context = JournalContext(config, journal, brokers or brokers_of(config))
+    captured = capture_offsets(context)
     buckets = bucket_count(sample, captured.partitions.values())
     report = Report(journal, buckets=buckets, keys_only=keys_only)
     selection = Selection(random.randrange(buckets), buckets)
-    compare(config, brokers, captured, selection, report, progress)
-    report.losses = known_losses(config, journal, captured.parked)
+    compare(context, captured, selection, report, progress)
+    report.losses = known_losses(context, captured.parked)
     return report
 
 
 def compare(
-    config: Config,
-    brokers: Brokers,
+    context: JournalContext,
     captured: CapturedOffsets,
     selection: Selection,
     report: Report,
@@ -136,16 +131,15 @@ def compare(
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    layout = config.journals[report.journal].effective_layout
-    names, numbers = topic_names(config, report.journal), TopicInterner()
-    contents, letters = not report.keys_only, dead_letter_topic_name(config.app, report.journal)
+    layout, numbers = context.journal.effective_layout, TopicInterner()
+    contents, max_tags = not report.keys_only, context.config.relay.max_tags
 
     def add_records(upto: CapturedOffsets, done: CapturedOffsets | None) -> Comparison:
-        placement = Placement(config, report.journal, upto.partitions, upto.grown)
+        placement = Placement(context, upto.partitions, upto.grown)
         spans = _selected_spans(upto, placement, selection)
         absences = Absences(
             spill,
-            Retention(brokers.settings, spans, placement, upto.cut_over),
+            Retention(context.brokers.settings, spans, placement, upto.cut_over),
             upto.cut_over,
             unnumbered=layout.sequence_nr is None,
             never_expired=never_expired,
@@ -153,9 +147,7 @@ def compare(
         comparison = Comparison(report, spill, upto, selection, numbers, absences=absences)
         wants = comparison.wants if placement.keys_are_ids and not selection.everything else None
         records = read_journal_records(
-            config,
-            report.journal,
-            brokers,
+            context,
             upto.cut_over,
             done.above(spans) if done else spans,
             wants=wants,
@@ -165,9 +157,9 @@ def compare(
         spill.add_found(comparison.found(records))
         return comparison
 
-    with Spill() as spill, _DeadLetters(brokers, letters) as dead_letters:
+    with Spill() as spill, _DeadLetters(context) as dead_letters:
         comparison, done = add_records(captured, None), captured
-        captured, source = open_at_capture(config, report.journal, brokers, done, contents=contents)
+        captured, source = open_at_capture(context, done, contents=contents)
         with closing(source):
             if captured is not done:
                 comparison = add_records(captured, done)
@@ -175,16 +167,15 @@ def compare(
             rows = with_progress(
                 selected_rows(source, selection), progress, "reading the journal", total
             )
-            spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
-            own = own_source(config, report.journal) if captured.cut_over else None
-            later = partial(_records_since, brokers, captured, own)
+            spill.add_expected(comparison.expected(rows, context.names, max_tags))
+            later = partial(_records_since, context, captured)
             findings = comparison.findings(source, progress)
             for finding in chain(findings, comparison.missing(later), comparison.stand_ins()):
                 corrected = source.has_outbox and _is_corrected(finding, dead_letters, spill)
                 kind = FindingKind.CORRECTED if corrected else finding.kind
                 example = comparison.example(finding)
                 if isinstance(source, NumberedSource):
-                    example = source.named(example)
+                    example = _by_event_id(example, source)
                 report.add(kind, example)
 
 
@@ -210,9 +201,16 @@ def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spi
     )
 
 
-def _records_since(
-    brokers: Brokers, captured: CapturedOffsets, source: bytes | None
-) -> Iterator[TopicRecord]:
+def _by_event_id(example: Example, source: NumberedSource) -> Example:
+    """Return a finding about a row without a number with its event id instead."""
+    if (event_id := source.unnumbered_id(example.sequence_nr)) is None:
+        return example
+    detail = "; ".join(filter(None, [f"event id {event_id!r}", example.detail]))
+    return replace(example, sequence_nr=None, detail=detail)
+
+
+def _records_since(context: JournalContext, captured: CapturedOffsets) -> Iterator[TopicRecord]:
     """Read the records above the captured high watermarks."""
-    spans = read_offset_ranges(brokers.settings, captured.partitions)
-    return read_records(brokers.settings, captured.above(spans), parts=True, source=source)
+    spans = captured.above(context.offset_ranges(captured.partitions))
+    own = context.source if captured.cut_over else None
+    return read_records(context.brokers.settings, spans, parts=True, source=own)

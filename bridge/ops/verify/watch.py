@@ -15,6 +15,7 @@ from bridge.journals.registry import purged_keys
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.progress import ProgressCallback, no_progress
+from bridge.ops.context import JournalContext
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.incremental import Candidates, IncrementalCheck
 from bridge.ops.verify.report import Report, ReportedFindings
@@ -61,13 +62,11 @@ class VerifyWatcher:
         keys_only: bool = False,
     ) -> None:
         self._keys_only = keys_only
-        self._config = config
-        self._journal = journal
+        self._context = JournalContext(config, journal, brokers or brokers_of(config))
         # Without numbers in the table, nothing less than a full comparison finds a row's record.
-        self._sample = 1.0 if config.journals[journal].capabilities.numbers_events else sample
+        self._sample = 1.0 if self._context.journal.capabilities.numbers_events else sample
         self._progress = progress
-        self._brokers = brokers or brokers_of(config)
-        self._incremental = IncrementalCheck(config, journal, self._brokers)
+        self._incremental = IncrementalCheck(self._context)
         self._reported: ReportedFindings = set()
         self._candidates = Candidates()
         self._rounds = 0
@@ -87,21 +86,20 @@ class VerifyWatcher:
                 one's events.
         """
         # First, so that the records of these events lie below the captured offsets.
-        purged = purged_keys(self._config, self._journal)
-        captured = capture_offsets(self._config, self._journal, self._brokers)
+        purged = purged_keys(self._context.config, self._context.name)
+        captured = capture_offsets(self._context)
         buckets = bucket = 0
         if self._sample:
             buckets = bucket_count(self._sample, captured.partitions.values())
             bucket = (self._first + self._rounds) % buckets
-        report = Report(self._journal, self._reported, buckets, keys_only=self._keys_only)
-        report.losses = known_losses(self._config, self._journal, captured.parked)
+        report = Report(self._context.name, self._reported, buckets, keys_only=self._keys_only)
+        report.losses = known_losses(self._context, captured.parked)
         if buckets != 1:
             self._incremental.run(captured, purged, report, self._candidates, self._progress)
         selection = self._candidates.with_bucket(bucket, buckets)
         if not selection.nothing:
             compare(
-                self._config,
-                self._brokers,
+                self._context,
                 captured,
                 selection,
                 report,

@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient
 
 from bridge import retry
 from bridge.errors import UnavailableError
-from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.admin.log_ranges import LogRangeReader, read_offset_ranges
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG, TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import offsets, stale_metadata
@@ -22,7 +22,6 @@ from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
 from bridge.kafka.state.state_partition import StatePartition
-from bridge.ops.audit.topics import read_offset_ranges
 from tests.services import KafkaBroker
 
 _ASKERS: dict[str, Callable[[KafkaSettings, str], tuple[int, int]]] = {

@@ -12,8 +12,8 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from bridge.config import Config, load_config
+from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.audit.topics import read_offset_ranges
 from bridge.projections import Event, MemoryStore, Projection
 from tests.hostile.relays import Ended
 from tests.ops.shop import Shop

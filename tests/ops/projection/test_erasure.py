@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
+from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.factory import kafka_settings, kafka_topics
-from bridge.ops.audit.topics import read_messages, read_offset_ranges
+from bridge.ops.audit.topics import read_messages
 from tests.docs.pages import code_blocks
 from tests.hostile.relays import Bridge, Relay
 from tests.ops.projection.site import TARGET, Site, keys

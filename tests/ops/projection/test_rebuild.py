@@ -13,9 +13,8 @@ from ruamel.yaml import YAML
 from bridge import writer
 from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError
-from bridge.kafka.factory import kafka_topics
 from bridge.ops.audit import current_source
-from bridge.ops.cursors.show import read_cursors
+from bridge.ops.context import JournalContext
 from bridge.ops.projection import catching_up, journal_cut
 from bridge.projections import Event, OutageError, SqlStore
 from tests.hostile.relays import Bridge, Relay
@@ -323,14 +322,14 @@ def test_a_rebuild_goes_on_if_the_slot_passes_its_cursor(
     _published(site)
     original, more = current_source.open_source, [("a", 3)]
 
-    def overtaken(config: Any, name: str, *arguments: Any, **options: Any) -> Any:
+    def overtaken(context: JournalContext, *arguments: Any, **options: Any) -> Any:
         if more:
             site.write(more.pop())
             site.shop.relay()
-            [found] = read_cursors(config, name, kafka_topics(config))
+            [found] = context.cursors()
             assert isinstance(found.cursor.position, WalPosition)
             site.shop.execute(ADVANCE.format(found.cursor.position.lsn))
-        return original(config, name, *arguments, **options)
+        return original(context, *arguments, **options)
 
     monkeypatch.setattr(current_source, "open_source", overtaken)
     site.rebuild()

@@ -9,6 +9,7 @@ import pytest
 from bridge.config import Config, load_config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import OperatorError
+from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import CursorUpdate
 from bridge.ops.reanchor import reanchorer, reset, same_history
 from bridge.ops.reanchor.report import DiffReport
@@ -49,7 +50,7 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
     committed: list[Cursor] = []
 
     def commit(*arguments: object, **_: bool) -> None:
-        change: CursorUpdate = arguments[4]  # type: ignore[assignment]
+        change: CursorUpdate = arguments[2]  # type: ignore[assignment]
         committed.append(change(committed[-1] if committed else cursor))
 
     comparison = SimpleNamespace(
@@ -65,10 +66,9 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
     topics = SimpleNamespace(facts=lambda _: {})
     for module in (reset, same_history):
         monkeypatch.setattr(module, "brokers_of", lambda _: SimpleNamespace(topics=topics))
-        monkeypatch.setattr(module, "require_no_running_relays", lambda *_: None)
         monkeypatch.setattr(module, "commit_fenced", commit)
-        found = [SimpleNamespace(cursor=cursor)]
-        monkeypatch.setattr(module, "read_cursors", lambda *_, found=found: found)
+    monkeypatch.setattr(JournalContext, "require_no_running_relays", lambda _: None)
+    monkeypatch.setattr(JournalContext, "cursors", lambda _: [SimpleNamespace(cursor=cursor)])
     monkeypatch.setattr(same_history, "require_last_records", lambda *_: None)
     monkeypatch.setattr(reset, "ensure_internal_topics", lambda *_: None)
     monkeypatch.setattr(reanchorer, "TopicDiff", lambda *_, **__: comparison)

@@ -14,6 +14,7 @@ from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.client.brokers import Brokers
 from bridge.ops.audit.topics import TopicRecord
+from bridge.ops.context import JournalContext
 from bridge.ops.reanchor import diff as comparison
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.report import Difference
@@ -54,7 +55,9 @@ def _cursor(reading: Reading) -> Cursor:
 
 
 def _find(subject: OutboxFile, cursor: Cursor, topics: _Topics) -> StartPoint:
-    return find_start_point(configured(subject, "now"), NAME, [cursor], topics, "tool")
+    return find_start_point(
+        JournalContext(configured(subject, "now"), NAME), [cursor], topics, "tool"
+    )
 
 
 def test_after_start_now_purged_events_have_to_be_in_the_topics(subject: OutboxFile) -> None:
@@ -107,16 +110,15 @@ def test_after_start_now_a_database_from_before_that_moment_is_refused(
     reading.renew_witness()
     subject.close()
     subject.restore_copy()
-    monkeypatch.setattr(comparison, "read_offset_ranges", lambda *_: {})
+    monkeypatch.setattr(JournalContext, "offset_ranges", lambda *_: {})
     monkeypatch.setattr(comparison, "read_records", lambda *_, **__: published)
-    monkeypatch.setattr(comparison, "read_parked", lambda *_: ParkedLedger())
+    monkeypatch.setattr(JournalContext, "ledger", lambda *_: ParkedLedger())
     brokers = cast("Brokers", SimpleNamespace(topics=_Topics(), settings=None))
 
     def compare() -> int:
         found = _find(subject, _cursor(reading), _Topics())
-        compared = TopicDiff(
-            configured(subject, "now"), NAME, brokers, found, by_number=True, report=None
-        )
+        context = JournalContext(configured(subject, "now"), NAME, brokers)
+        compared = TopicDiff(context, found, by_number=True, report=None)
         compared.close()
         return compared.findings.count(Difference.MISSING)
 

@@ -1,7 +1,7 @@
 """Events whose copies in the outbox are gone are still explained."""
 
 from bridge.config import load_config
-from bridge.kafka.client.brokers import brokers_of
+from bridge.ops.context import JournalContext
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.run import compare
@@ -38,8 +38,8 @@ def test_events_purged_during_the_read_are_searched_above_the_high_watermarks(
     shop.append("a", 1, 3)
     shop.relay()
     config = load_config(shop.file, {})
-    brokers = brokers_of(config)
-    captured = capture_offsets(config, "orders", brokers)
+    context = JournalContext(config, "orders")
+    captured = capture_offsets(context)
     shop.append("a", 4, 6)
     shop.relay()
     purge_all(shop.file)
@@ -47,7 +47,7 @@ def test_events_purged_during_the_read_are_searched_above_the_high_watermarks(
     shop.append("a", 7, 7)
     shop.sql("UPDATE bridge_purged SET last_nr = 7")
     report = Report("orders")
-    compare(config, brokers, captured, Selection(), report)
+    compare(context, captured, Selection(), report)
     assert {kind: n for kind in FindingKind if (n := report.count(kind))} == {
         FindingKind.MISSING: 1
     }
