@@ -60,6 +60,9 @@ nav:
       - production-checklist.md
       - demo.md
       - glossary.md
+  - Replace a poller:
+      - how-to/poller-postgresql.md
+      - how-to/poller-mysql.md
   - Concepts:
       - guarantees.md
       - Garantien (deutsch): guarantees.de.md
