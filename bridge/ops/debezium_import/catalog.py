@@ -4,12 +4,9 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from sqlalchemy import text
-
 from bridge.config.variables import expand, referenced
 from bridge.envelope.formats.debezium_columns import NOT_NULL
 from bridge.errors import BridgeError, ConfigError
-from bridge.journals.shared.named_sql import named_statements
 from bridge.ops.debezium_import.connector import Connector
 from bridge.ops.debezium_import.database import EventSource
 from bridge.ops.discover.database import DatabaseSurvey
@@ -60,26 +57,19 @@ class Column(NamedTuple):
     has_default: bool
 
 
-class _Catalog(DatabaseSurvey):
-    def columns(self, outbox: EventSource) -> dict[tuple[str, str], dict[str, Column]]:
-        """Return the columns of each table that matches."""
-        dialect, types = ("postgresql", _POSTGRES) if outbox.is_postgres else ("mysql", _MYSQL)
-        if self._backend.name != dialect:
-            raise ConfigError("it is another kind of database than the connector's")
-        query = text(named_statements("bridge.ops.debezium_import", dialect)["columns"])
-        schema, table = (
-            re.sub(r"[\\%_]", r"\\\g<0>", name).replace("*", "%")
-            for name in (outbox.namespace, outbox.table)
-        )
-        with self._reading() as connection:
-            rows = connection.execute(query, {"schema": schema, "table": table}).all()
-        tables: dict[tuple[str, str], dict[str, Column]] = {}
-        for schema, table, name, declared, required, has_default in rows:
-            known = (kind for kind in types if re.fullmatch(types[kind], declared))
-            found = next((kind + (NOT_NULL if required else "") for kind in known), None)
-            column = Column(declared, found, bool(has_default))
-            tables.setdefault((schema, table), {})[name] = column
-        return tables
+def _tables(url: str, outbox: EventSource) -> dict[tuple[str, str], dict[str, Column]]:
+    """Return the columns of each table that matches; in any case, as in Debezium."""
+    dialect, types = ("postgresql", _POSTGRES) if outbox.is_postgres else ("mysql", _MYSQL)
+    survey = DatabaseSurvey(url)
+    if survey.dialect != dialect:
+        raise ConfigError("it is another kind of database than the connector's")
+    tables: dict[tuple[str, str], dict[str, Column]] = {}
+    for one in survey.columns_like(outbox.namespace, outbox.table):
+        known = (kind for kind in types if re.fullmatch(types[kind], one.declared_type))
+        found = next((kind + ("" if one.nullable else NOT_NULL) for kind in known), None)
+        column = Column(one.declared_type, found, bool(one.declares_default))
+        tables.setdefault((one.schema, one.table), {})[one.name] = column
+    return tables
 
 
 def read_columns(
@@ -91,7 +81,7 @@ def read_columns(
         url: replaces the connector's. Raises `BridgeError` if that database cannot be read.
     """
     try:
-        tables = _Catalog(url or _own_url(connector, outbox, environ)).columns(outbox)
+        tables = _tables(url or _own_url(connector, outbox, environ), outbox)
         if not tables:
             raise ConfigError(f"it has no table {outbox} that this user can see")
     except BridgeError as error:

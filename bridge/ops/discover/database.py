@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from sqlalchemy import Connection, NullPool, column, create_engine, literal_column, select, table
@@ -25,7 +25,7 @@ from bridge.journals.shared.named_sql import named_statements
 from bridge.ops.discover.guessing import status_columns
 from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
 
-__all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
+__all__ = ["BINLOG_SETTINGS", "CatalogColumn", "DatabaseSurvey"]
 
 _TIMEOUT_S: Final = 10
 _ROWS: Final = 20
@@ -66,6 +66,28 @@ _STEPS: Final = {
 _GRANT: Final = re.compile(r"GRANT (.+?) ON (?:\*|`(.+)`)\.\* TO ")
 
 
+class CatalogColumn(NamedTuple):
+    """A column as the catalog lists it. MariaDB, MySQL and SQLite give each flag as 0 or 1.
+
+    Attributes:
+        base_type: without most lengths, and with a domain resolved.
+        rises: the database assigns its values from a sequence.
+        has_default: one other than NULL.
+        declared_type: with its length or precision.
+        declares_default: on PostgreSQL also for ``DEFAULT NULL``.
+    """
+
+    schema: str
+    table: str
+    name: str
+    base_type: str
+    nullable: bool
+    rises: bool
+    has_default: bool
+    declared_type: str
+    declares_default: bool
+
+
 class DatabaseSurvey:
     """Queries the database of a URL. Each call uses a connection of its own."""
 
@@ -73,8 +95,9 @@ class DatabaseSurvey:
         if problem := url_problem(url):
             raise ConfigError(f"DATABASE_URL {problem}")
         self._backend = backend_of(url)
+        self.dialect = self._backend.name
         drivers = {"postgresql": "psycopg", "mysql": mysql_driver(), "sqlite": "pysqlite"}
-        if (name := self._backend.name) not in drivers:
+        if (name := self.dialect) not in drivers:
             what = f"discover does not support {self._backend.title}"
             raise SetupError(what, "write bridge.yaml by hand", code="unsupported")
         parsed = sqlalchemy_url(url, "DATABASE_URL")
@@ -94,10 +117,11 @@ class DatabaseSurvey:
         keys: dict[tuple[str, str], dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
         partitioned: dict[tuple[str, str], list[str]] = defaultdict(list)
         with self._reading() as conn:
-            for schema, name, one, declared, *flags in self._rows(conn, "columns"):
-                kinds = (kind for kind in _KINDS if re.fullmatch(_KINDS[kind], declared.lower()))
-                facts = ColumnFacts(next(kinds, "other"), *map(bool, flags))
-                columns[schema, name][one] = facts
+            for listed in self._columns(conn, "readable"):
+                kinds = (k for k in _KINDS if re.fullmatch(_KINDS[k], listed.base_type.lower()))
+                flags = map(bool, (listed.nullable, listed.rises, listed.has_default))
+                owner = listed.schema if self.dialect == "postgresql" else "", listed.table
+                columns[owner][listed.name] = ColumnFacts(next(kinds, "other"), *flags)
             for schema, name, index, one in self._rows(conn, "unique_keys"):
                 keys[schema, name][index].add(one)
             if "partition_keys" in self._sql:
@@ -112,6 +136,15 @@ class DatabaseSurvey:
             )
             for name, found in columns.items()
         ]
+
+    def columns_like(self, schema: str, name: str) -> list[CatalogColumn]:
+        """Return the columns of the tables that match two patterns with ``*``, in any case."""
+        with self._reading() as conn:
+            return self._columns(conn, "matching", schema=_like(schema), table=_like(name))
+
+    def _columns(self, conn: Connection, wanted: str, **params: object) -> list[CatalogColumn]:
+        query = statement(self._sql["columns"].format(wanted=self._sql[wanted]))
+        return list(map(CatalogColumn._make, conn.execute(query, params)))
 
     def sampled(self, facts: TableFacts) -> TableFacts:
         """Add a few rows, the newest if an index finds them; none if they cannot be read."""
@@ -141,7 +174,7 @@ class DatabaseSurvey:
 
     def _printed_sql(self, name: str, facts: ColumnFacts, limit: int) -> ColumnElement[Any]:
         quote = self._engine.dialect.identifier_preparer.quote_identifier
-        is_packed = facts.kind == "uuid" and self._backend.name == "mysql"
+        is_packed = facts.kind == "uuid" and self.dialect == "mysql"
         form = self._sql.get("bytes" if is_packed else facts.kind, self._sql["text"])
         # Both `quote` and `literal_column` double a % for the driver.
         return literal_column(form.format(column=quote(name).replace("%%", "%"), limit=limit))
@@ -149,7 +182,7 @@ class DatabaseSurvey:
     def obstacles(self, facts: TableFacts) -> list[Obstacle]:
         """Return the settings and privileges that `bridge init` or the relay would miss."""
         with self._reading() as conn:
-            if self._backend.name != "postgresql":
+            if self.dialect != "postgresql":
                 return [*self._mysql_obstacles(conn, facts)] if "session" in self._sql else []
             driver: Any = conn.connection.driver_connection
             names = {"schema": facts.schema, "table": facts.name}
@@ -213,6 +246,10 @@ def _printed(kind: str, value: Any) -> Any:
     if kind == "uuid" and isinstance(value, bytes):
         return str(UUID(bytes=value)) if len(value) == 16 else value.decode(errors="replace")
     return value
+
+
+def _like(pattern: str) -> str:
+    return re.sub(r"[\\%_]", r"\\\g<0>", pattern).replace("*", "%")
 
 
 def _covers(granted: str, database: str) -> bool:

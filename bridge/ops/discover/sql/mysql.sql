@@ -9,14 +9,21 @@ SET SESSION max_statement_time = {seconds}
 SET SESSION max_execution_time = {seconds}000
 
 -- name: columns
-SELECT '', table_name, column_name,
+-- MariaDB prints a missing default as 'NULL'.
+SELECT table_schema, table_name, column_name,
        IF(column_type IN ('binary(16)', 'tinyint(1)'), column_type, data_type),
-       is_nullable = 'YES', extra = 'auto_increment', COALESCE(column_default, 'NULL') <> 'NULL'
-FROM information_schema.columns
-WHERE table_schema = DATABASE() AND table_name IN (
+       is_nullable = 'YES', extra = 'auto_increment', COALESCE(column_default, 'NULL') <> 'NULL',
+       column_type, COALESCE(column_default, 'NULL') <> 'NULL'
+FROM information_schema.columns WHERE {wanted}
+ORDER BY 1, 2, ordinal_position
+
+-- name: readable
+table_schema = DATABASE() AND table_name IN (
   SELECT table_name FROM information_schema.tables
   WHERE table_schema = DATABASE() AND table_type <> 'VIEW')
-ORDER BY table_name, ordinal_position
+
+-- name: matching
+LOWER(table_schema) LIKE LOWER(:schema) AND LOWER(table_name) LIKE LOWER(:table)
 
 -- name: unique_keys
 SELECT '', table_name, index_name, column_name FROM information_schema.statistics

@@ -5,20 +5,29 @@ SET LOCAL TimeZone = 'UTC';
 SET LOCAL DateStyle = 'ISO'
 
 -- name: columns
--- Generated columns are not in the WAL.
 SELECT n.nspname, c.relname, a.attname,
        CASE WHEN t.typtype = 'e' THEN 'enum' ELSE format_type(t.oid, NULL) END, NOT a.attnotnull,
        a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid) ~ '^nextval', false),
-       coalesce(pg_get_expr(d.adbin, d.adrelid) !~ '^NULL', false)
+       coalesce(pg_get_expr(d.adbin, d.adrelid) !~ '^NULL', false),
+       CASE WHEN t.typtype = 'e' THEN 'enum'
+            WHEN own.typtype = 'd' THEN format_type(t.oid, own.typtypmod)
+            ELSE format_type(t.oid, a.atttypmod) END,
+       a.atthasdef
 FROM pg_catalog.pg_class c
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
 JOIN pg_catalog.pg_type own ON own.oid = a.atttypid
 JOIN pg_catalog.pg_type t ON t.oid = coalesce(nullif(own.typbasetype, 0), own.oid)
 LEFT JOIN pg_catalog.pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
-WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND a.attgenerated = ''
-  AND n.nspname !~ '^(pg_|information_schema$)'
+WHERE c.relkind IN ('r', 'p') AND {wanted}
 ORDER BY 1, 2, a.attnum
+
+-- name: readable
+-- Generated columns are not in the WAL.
+NOT c.relispartition AND a.attgenerated = '' AND n.nspname !~ '^(pg_|information_schema$)'
+
+-- name: matching
+n.nspname ILIKE :schema AND c.relname ILIKE :table
 
 -- name: unique_keys
 SELECT n.nspname, c.relname, i.indexrelid::text, a.attname

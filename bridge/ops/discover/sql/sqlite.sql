@@ -3,10 +3,13 @@ PRAGMA query_only = ON
 
 -- name: columns
 SELECT '', t.name, c.name, c.type, NOT c."notnull", c.pk = 1 AND upper(c.type) = 'INTEGER',
-       c.dflt_value IS NOT NULL
+       c.dflt_value IS NOT NULL, c.type, c.dflt_value IS NOT NULL
 FROM sqlite_master t, pragma_table_info(t.name) c
-WHERE t.type = 'table' AND t.sql NOT LIKE 'CREATE VIRTUAL%'
+WHERE t.type = 'table' AND {wanted}
 ORDER BY t.name, c.cid
+
+-- name: readable
+t.sql NOT LIKE 'CREATE VIRTUAL%'
 
 -- name: unique_keys
 SELECT '', t.name, i.name, c.name
