@@ -30,8 +30,8 @@ from bridge.core.model.positions import (
     WatermarkPosition,
     WindowPosition,
 )
+from bridge.core.model.rows import persistence_id_bytes, persistence_id_text
 from bridge.envelope.avro_object import AvroObject, Record
-from bridge.envelope.parked_codec import persistence_id_bytes
 
 __all__ = ["decode_cursor", "encode_cursor"]
 
@@ -128,9 +128,7 @@ def _last_events_record(last: LastEvents) -> Record:
 
 def _last_events(record: Record) -> LastEvents:
     events = (
-        EventDigest(
-            e["persistence_id"].decode("utf-8", "surrogatepass"), e["sequence_nr"], e["digest"]
-        )
+        EventDigest(persistence_id_text(e["persistence_id"]), e["sequence_nr"], e["digest"])
         for e in record["events"]
     )
     return LastEvents(record["witness"], tuple(events))

@@ -6,7 +6,7 @@ from itertools import starmap
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkingChange
-from bridge.core.model.rows import JournalRow, UnreadableRow, original_of
+from bridge.core.model.rows import JournalRow, UnreadableRow, original_of, persistence_id_bytes
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.event_copies import copy_records
 from bridge.envelope.headers import APPENDED_HEADER_BYTES, HeaderFactory
@@ -14,7 +14,6 @@ from bridge.envelope.parked_codec import (
     discarded_key,
     encode_request,
     entity_entries,
-    persistence_id_bytes,
     request_key,
     truncate_text,
 )

@@ -10,9 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from bridge.core.model.murmur2 import partition_of
-from bridge.core.model.rows import JournalRow, UnreadableRow, original_of, with_original
+from bridge.core.model.rows import (
+    JournalRow,
+    UnreadableRow,
+    original_of,
+    persistence_id_bytes,
+    with_original,
+)
 from bridge.envelope.headers import APPENDED_HEADER_BYTES
-from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts
 
 __all__ = ["COPY_HEADER", "copied_number", "copied_rows", "copy_records"]

@@ -12,6 +12,7 @@ from bridge.core.model.parking import (
     ReleaseRequest,
     parking_key,
 )
+from bridge.core.model.rows import persistence_id_bytes, persistence_id_text
 from bridge.core.model.runs import RunChunk, RunChunks, Runs, chunk_changes, in_runs
 from bridge.envelope.avro_object import AvroObject, Record
 from bridge.errors import OperatorError
@@ -29,7 +30,6 @@ __all__ = [
     "is_request",
     "lost_key",
     "note_key",
-    "persistence_id_bytes",
     "request_key",
     "truncate_text",
 ]
@@ -58,11 +58,6 @@ _DECODE_ERRORS = (EOFError, ValueError, IndexError, KeyError, TypeError)
 def truncate_text(text: str) -> str:
     """Truncate a free-text field and escape lone surrogates, so that any record can hold it."""
     return text[:_MAX_TEXT].encode("utf-8", "backslashreplace").decode()
-
-
-def persistence_id_bytes(persistence_id: str) -> bytes:
-    """Encode an id as UTF-8, allowing lone surrogates, which only parked ids can have."""
-    return persistence_id.encode("utf-8", "surrogatepass")
 
 
 def entity_key(key: ParkingKey) -> bytes:
@@ -226,12 +221,16 @@ class ParkedLedger:
                 found, type_ = _parse_key(rest)
                 _put(self.requests, found, request and replace(request, aggregate_type=type_))
             case b"note":
-                _put(self.notes, _text(rest), value)
+                _put(self.notes, persistence_id_text(rest), value)
             case b"lost":
-                _put(self.lost, _text(rest), None if value is None else _decode_runs(_LOST, value))
+                _put(
+                    self.lost,
+                    persistence_id_text(rest),
+                    None if value is None else _decode_runs(_LOST, value),
+                )
             case b"discarded" if (number := rest.rpartition(b"/")[2]).isdigit():
                 pid = rest[: -len(number) - 1]
-                _put(self.discarded, (_text(pid), int(number)), request)
+                _put(self.discarded, (persistence_id_text(pid), int(number)), request)
             case _:
                 raise _unknown_key(key)
 
@@ -263,8 +262,8 @@ def _key_bytes(key: ParkingKey) -> bytes:
 def _parse_key(data: bytes) -> tuple[ParkingKey, str | None]:
     """Return an entity's key and its aggregate type."""
     pid, typed, rest = data.partition(_BEFORE_TYPE)
-    aggregate_type = _text(rest) if typed else None
-    return parking_key(_text(pid), aggregate_type), aggregate_type
+    aggregate_type = persistence_id_text(rest) if typed else None
+    return parking_key(persistence_id_text(pid), aggregate_type), aggregate_type
 
 
 def _put(found: dict[K, V], key: K, value: V | None) -> None:
@@ -279,7 +278,7 @@ def _decode_entity(data: bytes) -> ParkedEntity:
         record = _ENTITY.decode(data)
         implied = REGISTRY_UNAVAILABLE if _REGISTRY_SENTENCE in record["reason"] else None
         return ParkedEntity(
-            persistence_id=_text(record["persistence_id"]),
+            persistence_id=persistence_id_text(record["persistence_id"]),
             waiting=_runs(record["waiting"]),
             order_from=record["order_from"],
             reason=record["reason"],
@@ -309,7 +308,9 @@ def decode_request(data: bytes) -> ReleaseRequest:
     """Decode a release request; raises `OperatorError` if the record is corrupt."""
     try:
         record = _REQUEST.decode(data)
-        return ReleaseRequest(**{**record, "persistence_id": _text(record["persistence_id"])})
+        return ReleaseRequest(
+            **{**record, "persistence_id": persistence_id_text(record["persistence_id"])}
+        )
     except _DECODE_ERRORS as e:
         raise _REQUEST.unreadable(data, e) from e
 
@@ -321,7 +322,3 @@ def _unknown_key(key: bytes | None) -> OperatorError:
         "and write a tombstone for that key",
         code="state-unreadable",
     )
-
-
-def _text(persistence_id: bytes) -> str:
-    return persistence_id.decode("utf-8", "surrogatepass")

@@ -6,9 +6,9 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.published_head import PublishedHead
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.core.relay.batching import BatchStep, EncodedBlock
 from bridge.envelope.avro_object import AvroObject
-from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import OutboundRecord, TopicFacts
 
 __all__ = ["HeadRecords", "decode_head", "encode_head"]

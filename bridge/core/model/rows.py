@@ -9,6 +9,7 @@ from bridge.core.model.positions import Position, SortKey
 
 __all__ = [
     "CopiedRow",
+    "EncodedRowKey",
     "JournalRow",
     "Original",
     "Page",
@@ -16,6 +17,8 @@ __all__ = [
     "UnreadableRow",
     "new_row",
     "original_of",
+    "persistence_id_bytes",
+    "persistence_id_text",
     "with_fields",
     "with_original",
     "with_sort_key",
@@ -27,6 +30,20 @@ class RowKey(NamedTuple):
 
     persistence_id: str
     sequence_nr: int
+
+
+EncodedRowKey = tuple[bytes, int]
+"""A `RowKey` as records and temporary indexes hold it. Another producer's may be no UTF-8."""
+
+
+def persistence_id_bytes(persistence_id: str) -> bytes:
+    """Encode an id as UTF-8, allowing lone surrogates, which only parked ids can have."""
+    return persistence_id.encode("utf-8", "surrogatepass")
+
+
+def persistence_id_text(encoded: bytes) -> str:
+    """Reverse `persistence_id_bytes`; raises `UnicodeDecodeError` for any other bytes."""
+    return encoded.decode("utf-8", "surrogatepass")
 
 
 class JournalRow(NamedTuple):

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.rows import persistence_id_bytes
 
 __all__ = ["Shard"]
 
@@ -43,4 +44,4 @@ class Shard:
 
         An id that is not valid Unicode also has a shard, which parks its events.
         """
-        return partition_of(persistence_id.encode("utf-8", "surrogatepass"), count)
+        return partition_of(persistence_id_bytes(persistence_id), count)

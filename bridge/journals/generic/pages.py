@@ -16,7 +16,8 @@ from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_bytes, as_text, size_of, unparsed
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import RawRow, RowMapper
+from bridge.journals.shared.raw_row import RawRow
+from bridge.journals.shared.row_mapper import RowMapper
 from bridge.layouts import BRIDGE
 
 __all__ = ["GenericPageReader", "lookups"]

@@ -6,6 +6,7 @@ from typing import NamedTuple, Protocol
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import GapsPosition, Position
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.journals.shared.verify_digests import RowContent
 
 __all__ = [
@@ -91,7 +92,7 @@ def source_event(
     gone: bool = False,
 ) -> SourceEvent:
     """Return an event; `tags` is None if they could not be read."""
-    pid = key[0].encode("utf-8", "surrogatepass")
+    pid = persistence_id_bytes(key[0])
     event = tuple.__new__(SourceEvent, (pid, key[1], tags or (), state, gone))
     event.content, event.tags_known = content, tags is not None
     return event

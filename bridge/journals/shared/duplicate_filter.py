@@ -22,9 +22,6 @@ __all__ = ["DuplicateFilter", "PurgedEvents"]
 MAX_ENTITIES = 40_000
 """Limit for tracked entities; beyond it, all are forgotten and queried again."""
 
-EventKey = tuple[str, int]
-"""Persistence id and sequence number."""
-
 
 class PurgedEvents(Protocol):
     """Queries of `bridge_purged`."""
@@ -32,7 +29,7 @@ class PurgedEvents(Protocol):
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
         """Return the highest purged sequence number of each entity that has one."""
 
-    def among(self, events: Collection[EventKey]) -> Collection[EventKey]:
+    def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         """Return the events that were purged."""
 
 
@@ -68,7 +65,7 @@ class DuplicateFilter:
             if number > (heads[pid] if pid in heads else purged.get(pid, -1)):
                 heads[pid] = number
             else:
-                candidates.append((pid, number))
+                candidates.append(RowKey(pid, number))
         if not candidates or not (repeated := set(self._purged.among(candidates))):
             return rows
         return [row for row in rows if row[:2] not in repeated]

@@ -11,12 +11,20 @@ from typing import Any, NamedTuple
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.journals.shared.row_mapper import RawRow, RowMaker, RowMapper
+from bridge.journals.shared.raw_row import (
+    PAYLOAD,
+    SIZE,
+    SORT_KEY,
+    TEXTS,
+    TIMESTAMP,
+    RawFields,
+    RawRow,
+    key_of,
+)
+from bridge.journals.shared.row_mapper import RowMaker, RowMapper
 
 __all__ = ["MANY_ROWS", "Content", "FetchContent", "take_columns", "take_page"]
 
-_PAYLOAD = 2
-_SIZE = 3
 MANY_ROWS = 8
 """From this many rows on, conversion by column is faster."""
 
@@ -60,7 +68,7 @@ def take_page(
     used, room = 0, limits.max_bytes
     small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
     for raw in islice(found, limits.max_rows):
-        payload, size = raw[_PAYLOAD], raw[_SIZE] or 0
+        payload, size = raw[PAYLOAD], raw[SIZE] or 0
         room -= size
         if room < 0 and rows:
             break
@@ -78,8 +86,8 @@ def take_columns(
     columns: Sequence[Sequence[Any]], make: RowMaker, limits: PageLimits
 ) -> list[JournalRow] | None:
     """Return what `take_page` would, from the columns of its rows; None if any row is unusual."""
-    sizes = columns[_SIZE]
-    if not isinstance(make, RowMapper) or not all(columns[_PAYLOAD]) or not all(sizes):
+    sizes = columns[SIZE]
+    if not isinstance(make, RowMapper) or not all(columns[PAYLOAD]) or not all(sizes):
         return None
     if max(sizes) > min(limits.event.payload_bytes, limits.event.metadata_bytes):
         return None
@@ -90,10 +98,10 @@ def take_columns(
 
 
 def _selected(raw: RawRow) -> Content:
-    payload, _, tags, _, *rest = raw[_PAYLOAD:9]
-    texts = (text for text in (tags, *rest) if isinstance(text, str))
-    metadata_bytes = sum(len(text.encode("utf-8", "replace")) for text in texts)
-    return Content(len(payload or b""), metadata_bytes, payload, tags, *rest)
+    payload, texts = raw[PAYLOAD], [raw[at] for at in TEXTS]
+    strings = (text for text in texts if isinstance(text, str))
+    metadata_bytes = sum(len(text.encode("utf-8", "replace")) for text in strings)
+    return Content(len(payload or b""), metadata_bytes, payload, *texts)
 
 
 def _checked(raw: RawRow, content: Content, make: RowMaker, limits: PageLimits) -> JournalRow:
@@ -104,7 +112,8 @@ def _checked(raw: RawRow, content: Content, make: RowMaker, limits: PageLimits) 
     tags_known = metadata_bytes <= limits.event.metadata_bytes
     if not tags_known:
         tags, rest = None, [None, None, None]
-    row = make((*raw[:2], payload, raw[_SIZE], tags, raw[5], *rest, *raw[9:]), payload)
+    fields = RawFields(*key_of(raw), payload, raw[SIZE], tags, raw[TIMESTAMP], *rest)
+    row = make((*fields, *raw[SORT_KEY:]), payload)
     problem = limits.event.size_problem(payload_bytes, metadata_bytes)
     if problem is None:
         return row

@@ -1,10 +1,5 @@
 """Convert raw columns to a `JournalRow`, in the same way for every SQL database.
 
-A raw row is ``(persistence_id, sequence_nr, payload, size, tags, timestamp_ms, event_type,
-content_type, metadata, *sort_key)``. `size` counts the bytes of all its variable-length columns.
-Invalid bytes in a string are surrogate escapes. `timestamp_ms` is None for a time that has no value
-in milliseconds, such as infinity.
-
 Conversion never raises: a value that no event can hold gives an `UnreadableRow`, which is parked.
 """
 
@@ -20,6 +15,13 @@ from typing import Any
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 from bridge.errors import shortened
+from bridge.journals.shared.raw_row import (
+    SORT_KEY,
+    RawFields,
+    RawRow,
+    fields_of,
+    key_of,
+)
 from bridge.layouts import Layout, TagColumn, TagFormat, reference
 from bridge.layouts.references import member_at
 
@@ -27,8 +29,6 @@ __all__ = [
     "BAD_VALUE",
     "PROBLEM_PREFIX",
     "RAW_PREFIX",
-    "SORT_KEY",
-    "RawRow",
     "RowMaker",
     "RowMapper",
     "distinct_tags",
@@ -38,11 +38,7 @@ __all__ = [
     "usable_id",
 ]
 
-RawRow = tuple[Any, ...]
 RowMaker = Callable[[RawRow, bytes | None], JournalRow]
-
-SORT_KEY = 9
-"""The index of the first column of a raw row's sort key."""
 
 RAW_PREFIX = "raw:"
 """Marks a value that SQL left unparsed, because parsing could fail the statement.
@@ -80,9 +76,11 @@ class RowMapper:
 
     def __call__(self, raw: RawRow, payload: bytes | None) -> JournalRow:
         """Convert any row."""
-        pid, number, tags, timestamp, metadata = raw[0], raw[1], raw[4], raw[5], raw[8]
-        event_type = manifest(payload) if self._typed_payload else raw[6]
-        media_type = raw[7] if self._stores_type else raw[7] or self._content_type
+        pid, number, _, _, tags, timestamp, event_type, media_type, metadata = raw[:SORT_KEY]
+        if self._typed_payload:
+            event_type = manifest(payload)
+        if not self._stores_type:
+            media_type = media_type or self._content_type
         key = raw[SORT_KEY:]
         try:
             if (
@@ -99,7 +97,7 @@ class RowMapper:
         except BAD_VALUE:
             pass  # the checks below name the column
         row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), key)
-        return _checked_row(raw, row, self._tags_of, self._metadata_of)
+        return _checked_row(fields_of(raw), row, self._tags_of, self._metadata_of)
 
     def of_columns(self, columns: Sequence[Sequence[Any]]) -> list[JournalRow] | None:
         """Convert the columns of raw rows that have payloads; None if any row is unusual."""
@@ -137,40 +135,41 @@ def _are_usable_ids(ids: Sequence[str]) -> bool:
 
 
 def _checked_row(
-    raw: RawRow,
+    raw: RawFields,
     row: JournalRow,
     tags_of: Callable[[str], _Tags],
     metadata_of: Callable[[str], _Metadata],
 ) -> JournalRow:
     """Fill in `row` column by column, and report the first column that cannot be converted."""
     problems: list[str] = []
-    pid, number = usable_id(raw[0]), _integer(raw[1])
+    pid, number = usable_id(raw.persistence_id), _integer(raw.sequence_nr)
     if number is None or number not in _INT64:
         problems.append(
-            f"the sequence number {_quoted(raw[1])} of {_quoted(raw[0])} is not an integer"
+            f"the sequence number {_quoted(raw.sequence_nr)} of {_quoted(raw.persistence_id)} "
+            "is not an integer"
         )
         pid, number = None, 0
     elif pid is None or pid.startswith(STAND_IN_PREFIX):
-        problems.append(_id_problem(raw[0]))
+        problems.append(_id_problem(raw.persistence_id))
     if pid is None:  # such rows have no entity: each is parked by itself
-        pid = stand_in_id(ascii((raw[:2], row.place)).encode())
-    timestamp = _integer(raw[5], exact=False)
+        pid = stand_in_id(ascii((key_of(raw), row.place)).encode())
+    timestamp = _integer(raw.timestamp_ms, exact=False)
     if timestamp is None:
-        value = "" if raw[5] is None else f" {_quoted(raw[5])}"
+        value = "" if raw.timestamp_ms is None else f" {_quoted(raw.timestamp_ms)}"
         problems.append(f"its time{value} is infinite, out of range or no time")
     tags: _Tags | None = None
     metadata: _Metadata = ()
     try:
-        tags = tags_of(raw[4]) if raw[4] else ()
+        tags = tags_of(raw.tags) if raw.tags else ()
     except BAD_VALUE as e:
-        problems.append(f"its tags {_quoted(raw[4])} cannot be read: {_cause(e)}")
+        problems.append(f"its tags {_quoted(raw.tags)} cannot be read: {_cause(e)}")
     try:
-        metadata = metadata_of(raw[8]) if raw[8] else ()
+        metadata = metadata_of(raw.metadata) if raw.metadata else ()
     except BAD_VALUE as e:
-        if isinstance(raw[8], str) and raw[8].startswith(PROBLEM_PREFIX):
-            problems.insert(0, raw[8].removeprefix(PROBLEM_PREFIX))
+        if isinstance(raw.metadata, str) and raw.metadata.startswith(PROBLEM_PREFIX):
+            problems.insert(0, raw.metadata.removeprefix(PROBLEM_PREFIX))
         else:
-            problems.append(f"its metadata {_quoted(raw[8])} cannot be read: {_cause(e)}")
+            problems.append(f"its metadata {_quoted(raw.metadata)} cannot be read: {_cause(e)}")
     row = row._replace(
         persistence_id=pid,
         sequence_nr=number,
@@ -179,7 +178,7 @@ def _checked_row(
         metadata=metadata,
     )
     # A trigger that could not read its row leaves a stand-in without tags.
-    known = tags is not None and not (raw[4] is None and pid.startswith(STAND_IN_PREFIX))
+    known = tags is not None and not (raw.tags is None and pid.startswith(STAND_IN_PREFIX))
     return UnreadableRow.of(row, problems[0], tags_known=known) if problems else row
 
 

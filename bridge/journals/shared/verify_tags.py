@@ -4,6 +4,9 @@ from collections.abc import Callable
 from functools import lru_cache
 
 from bridge.core.model.rows import UnreadableRow
+from bridge.journals.shared.raw_row import (
+    RawFields,
+)
 from bridge.journals.shared.row_mapper import RowMapper
 from bridge.layouts import Layout
 
@@ -20,7 +23,7 @@ def tag_reader(layout: Layout) -> TagReader:
     make = RowMapper(layout)
 
     def parse(text: str | None) -> tuple[str, ...] | None:
-        row = make(("", 0, None, 0, text, 0, None, None, None), None)
+        row = make(RawFields("", 0, tags=text, timestamp_ms=0), None)
         return None if isinstance(row, UnreadableRow) else valid_tags(row.tags)
 
     cached = lru_cache(_MAX_CACHED)(parse)

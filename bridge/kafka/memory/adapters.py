@@ -6,6 +6,7 @@ from math import inf
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.published_head import PublishedHead
+from bridge.core.model.rows import persistence_id_text
 from bridge.core.relay.effects import Failed
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.headers import Header
@@ -254,7 +255,7 @@ class MemoryHeads:
                     if record.offset >= ends.get(tp, inf):
                         break
                     key, value = record.key or b"", record.value or b""
-                    found[key.decode("utf-8", "surrogatepass")] = decode_head(value)
+                    found[persistence_id_text(key)] = decode_head(value)
         self._heads = found
 
     def of(self, persistence_ids: Sequence[str]) -> Mapping[str, PublishedHead]:

@@ -4,9 +4,8 @@ from collections.abc import Iterator
 
 from confluent_kafka import KafkaException
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.event_copies import copied_number, copied_rows
-from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topics import KafkaTopics

@@ -11,7 +11,7 @@ from pathlib import Path
 from confluent_kafka import KafkaException
 
 from bridge.core.model.published_head import PublishedHead
-from bridge.envelope.parked_codec import persistence_id_bytes
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError

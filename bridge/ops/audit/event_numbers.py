@@ -3,10 +3,9 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.envelope.digest import stored_digests
-from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.user_headers import header_name, with_user_headers
 from bridge.layouts import reference
 from bridge.ops.audit.temp_database import TempDatabase

@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition
+from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import event_id_digest
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, VerifySource, source_event
 from bridge.journals.shared.verify_digests import RowContent
@@ -111,7 +112,7 @@ class NumberedSource(TempDatabase):
             state = RowState.EXPECTED if number <= self._published else RowState.PENDING
         elif state == RowState.EXPECTED and not self._has_started:
             state = RowState.PENDING
-        key = pid.decode("utf-8", "surrogatepass"), _UNKNOWN - rowid if number is None else number
+        key = persistence_id_text(pid), _UNKNOWN - rowid if number is None else number
         return source_event(key, tags, state, content)
 
 

@@ -6,9 +6,9 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.rows import UnreadableRow
+from bridge.core.model.rows import UnreadableRow, persistence_id_bytes
 from bridge.envelope.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
-from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.logs import get_logger

@@ -6,8 +6,7 @@ from functools import partial
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.envelope.parked_codec import persistence_id_bytes
+from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
 from bridge.kafka.record_formats import schema_ids_of

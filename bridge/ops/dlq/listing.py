@@ -9,8 +9,9 @@ from bridge.config import Config
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.partition_history import PartitionHistory
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.envelope.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
-from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import read_partition

@@ -33,10 +33,16 @@ from bridge.core.model.positions import (
     SequencePosition,
     WindowPosition,
 )
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import (
+    EncodedRowKey,
+    JournalRow,
+    UnreadableRow,
+    persistence_id_bytes,
+    persistence_id_text,
+)
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import RowEncoder, TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, shortened
@@ -51,7 +57,7 @@ from bridge.ops.audit.progress import ProgressCallback, with_progress
 from bridge.ops.audit.topics import read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import cursors_in_use
-from bridge.ops.projection.spool import EventKey, EventSpool, SpooledEvent
+from bridge.ops.projection.spool import EventSpool, SpooledEvent
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
 
@@ -144,7 +150,7 @@ class JournalCut:
                     and not row.persistence_id.startswith(_STAND_IN),
                 )
                 for row in rows
-                if owns(_text(row.persistence_id))
+                if owns(persistence_id_text(row.persistence_id))
             )
 
     def _later_records(
@@ -161,7 +167,9 @@ class JournalCut:
                 yield *key, record.topic, record.late
             elif spool.has_row(key):
                 spool.add_earlier(key, record.topic, record.partition, record.offset, record.late)
-            elif not self._accepts_loss and not ledger.has_lost(_text(key[0]), key[1]):
+            elif not self._accepts_loss and not ledger.has_lost(
+                persistence_id_text(key[0]), key[1]
+            ):
                 raise self._incomplete(f"it lacks event {_shown(key)} of topic {record.topic}")
 
     def _spans(self) -> OffsetRanges:
@@ -205,7 +213,7 @@ class JournalCut:
         for pid, first, last in spool.unread():
             following, more = first, True
             while more and following <= last:
-                rows, more = reader.read_entity(_text(pid), following, last)
+                rows, more = reader.read_entity(persistence_id_text(pid), following, last)
                 if not rows:
                     break
                 yield rows, False
@@ -285,9 +293,5 @@ def _withheld(ledger: ParkedLedger) -> Iterable[tuple[bytes, int, int]]:
     yield from ((persistence_id_bytes(pid), number, number) for pid, number in ledger.discarded)
 
 
-def _text(persistence_id: bytes) -> str:
-    return persistence_id.decode("utf-8", "surrogatepass")
-
-
-def _shown(key: EventKey) -> str:
+def _shown(key: EncodedRowKey) -> str:
     return f"{shortened(repr(key[0].decode(errors='replace')))}/{key[1]}"

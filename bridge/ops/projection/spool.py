@@ -4,14 +4,12 @@ import pickle
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from bridge.core.model.rows import EncodedRowKey
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.outbound import OutboundRecord
 from bridge.ops.audit.temp_database import TempDatabase
 
-__all__ = ["EventKey", "EventSpool", "SpooledEvent"]
-
-EventKey = tuple[bytes, int]
-"""Persistence id and sequence number."""
+__all__ = ["EventSpool", "SpooledEvent"]
 
 _TABLES = """
 CREATE TABLE keys (pid BLOB, seq INTEGER, due INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
@@ -66,7 +64,7 @@ class SpooledEvent(NamedTuple):
         problem: why it should have a record, and has none.
     """
 
-    key: EventKey
+    key: EncodedRowKey
     place: int | None
     time_ms: int
     record: OutboundRecord | None
@@ -96,11 +94,11 @@ class EventSpool(TempDatabase):
         """Leave out entities' events from a first to a last sequence number."""
         self._insert("UPDATE keys SET due = 0 WHERE pid = ? AND seq BETWEEN ? AND ?", ranges)
 
-    def has_row(self, key: EventKey) -> bool:
+    def has_row(self, key: EncodedRowKey) -> bool:
         """Return whether the journal has this event."""
         return bool(self._rows("SELECT 1 FROM keys WHERE pid = ? AND seq = ?", key))
 
-    def without_start(self) -> EventKey | None:
+    def without_start(self) -> EncodedRowKey | None:
         """Return the first event of a needed entity that does not begin at sequence number 1."""
         return self._first(
             "SELECT pid, min(seq) FROM keys GROUP BY pid HAVING min(seq) > 1 AND max(due)"
@@ -118,7 +116,7 @@ class EventSpool(TempDatabase):
             yield from found
             after = found[-1][0] + b"\0"
 
-    def first_unread(self) -> EventKey | None:
+    def first_unread(self) -> EncodedRowKey | None:
         """Return a needed event that was not added."""
         return self._first(f"SELECT pid, seq {_UNREAD}")
 
@@ -132,13 +130,13 @@ class EventSpool(TempDatabase):
         self._insert("INSERT OR IGNORE INTO later VALUES (?, ?, ?, ?)", records)
 
     def add_earlier(
-        self, key: EventKey, topic: str, partition: int, offset: int, late: int
+        self, key: EncodedRowKey, topic: str, partition: int, offset: int, late: int
     ) -> None:
         """Add a record before the cut, unless it repeats one."""
         values = (*key, topic, partition, offset, late)
         self._rows("INSERT OR IGNORE INTO earlier VALUES (?, ?, ?, ?, ?, ?)", values)
 
-    def earlier_record(self, key: EventKey, topic: str) -> tuple[int, int, int] | None:
+    def earlier_record(self, key: EncodedRowKey, topic: str) -> tuple[int, int, int] | None:
         """Return the partition, offset and lateness of an event's record, if it is retained."""
         query = "SELECT part, at, late FROM earlier WHERE pid = ? AND seq = ? AND topic = ?"
         return next(iter(self._rows(query, (*key, topic))), None)
@@ -171,7 +169,7 @@ class EventSpool(TempDatabase):
             "GROUP BY topic, part, pid ORDER BY topic, part, pid"
         )
 
-    def _first(self, query: str) -> EventKey | None:
+    def _first(self, query: str) -> EncodedRowKey | None:
         return next(((pid, seq) for pid, seq in self._rows(f"{query} LIMIT 1")), None)
 
 

@@ -7,6 +7,7 @@ from itertools import groupby
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.lost_events import LostEvent, LostEvents
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import BridgeError, FencedError, OperatorError
@@ -132,7 +133,7 @@ class _UnattendedReanchorer(Reanchorer):
     def _newly_lost(self, ledger: ParkedLedger) -> Iterator[LostEvent]:
         """Yield the lost events that no earlier re-anchoring has reported."""
         for (pid, number), group in groupby(self._comparison.lost(), key=lambda one: one[:2]):
-            event = LostEvent(pid.decode("utf-8", "surrogatepass"), number)
+            event = LostEvent(persistence_id_text(pid), number)
             topics = [record.topic for record in group]
             # Two records in one topic: the number was used again, and that event is lost too.
             if not ledger.has_lost(*event) or len(set(topics)) < len(topics):

@@ -6,9 +6,8 @@ from dataclasses import replace
 from typing import TextIO
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.journals.registry import (

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.digest import RowDigests
-from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
 from bridge.ops.audit.event_numbers import EventNumbers

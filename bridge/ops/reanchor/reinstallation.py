@@ -7,10 +7,9 @@ the event id if both sides have one. Equal events of one key are matched in thei
 import time
 from collections.abc import Iterable, Iterator
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.cut_over import CutOver, event_id_digest
 from bridge.envelope.digest import RowDigests, stored_digests
-from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.journals.shared.renumbering import Renumbering
 from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header
 from bridge.ops.audit.temp_database import TempDatabase

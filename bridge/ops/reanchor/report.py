@@ -7,7 +7,7 @@ from enum import Enum
 from typing import Literal, TextIO
 
 from bridge.core.model.parking import MAX_RUNS, Runs
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, persistence_id_text
 from bridge.errors import OperatorError
 from bridge.ops.reanchor.filter import MissingRecords
 from bridge.ops.reanchor.topic_index import LostRecord
@@ -87,7 +87,7 @@ class DiffReport:
         Raises:
             OperatorError: more than `MAX_LOST_ENTITIES` entities have lost events.
         """
-        pid = record.persistence_id.decode("utf-8", "surrogatepass")
+        pid = persistence_id_text(record.persistence_id)
         number = record.sequence_nr
         self.lost[pid] = _with(self.lost.get(pid, ()), number)
         if len(self.lost) > MAX_LOST_ENTITIES:

@@ -11,6 +11,7 @@ from functools import partial
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.rows import EncodedRowKey, persistence_id_text
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.digest import RowDigests
 from bridge.envelope.given_up import LossCause
@@ -180,12 +181,12 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
         for partition, (begin, end) in spans.items()
     }
     ledger = context.ledger()
-    contents, absent = RowDigests(), dict[tuple[bytes, int], TopicRecord]()
+    contents, absent = RowDigests(), dict[EncodedRowKey, TopicRecord]()
     source = context.source if context.cut_over(ledger.notes) else None
     for record in read_records(context.brokers.settings, tails, contents=True, source=source):
         if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
             continue
-        pid, number = record.key.decode("utf-8", "surrogatepass"), record.sequence_nr
+        pid, number = persistence_id_text(record.key), record.sequence_nr
         rows, _ = journal.read_entity(pid, number, number)
         if not rows:
             absent[record.key, number] = record
@@ -195,9 +196,7 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
         _require_not_lost(context, absent)
 
 
-def _require_not_lost(
-    context: JournalContext, absent: dict[tuple[bytes, int], TopicRecord]
-) -> None:
+def _require_not_lost(context: JournalContext, absent: dict[EncodedRowKey, TopicRecord]) -> None:
     """Require that events which the reader no longer returns were purged or deleted, not lost."""
     with closing(open_source(context, None)) as source:
         entities = sorted({pid for pid, _ in absent})
@@ -213,7 +212,7 @@ def _require_not_lost(
 
 def _is_lost(ledger: ParkedLedger, record: TopicRecord) -> bool:
     """Return whether an earlier re-anchoring already recorded the event as lost."""
-    pid = (record.key or b"").decode("utf-8", "surrogatepass")
+    pid = persistence_id_text(record.key or b"")
     return ledger.has_lost(pid, record.sequence_nr or 0)
 
 

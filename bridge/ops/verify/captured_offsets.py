@@ -7,6 +7,7 @@ from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.partitioners import KeyHash, java_hash
+from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
@@ -67,7 +68,7 @@ class CapturedOffsets:
     def withheld_as(self, persistence_id: bytes, sequence_nr: int) -> FindingKind | None:
         """Return PARKED or DISCARDED if that explains why an event has no records, else None."""
         try:
-            pid = persistence_id.decode("utf-8", "surrogatepass")
+            pid = persistence_id_text(persistence_id)
         except UnicodeDecodeError:
             return None  # a record key that is not a persistence id
         if self.parked.is_parked(pid, sequence_nr):

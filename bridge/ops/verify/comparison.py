@@ -6,6 +6,7 @@ from typing import NamedTuple, cast
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partitioners import partition_by
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
@@ -183,7 +184,7 @@ class Comparison:
     def stand_ins(self) -> Iterator[VerifyFinding]:
         """Return the events parked or discarded under a stand-in id, which their rows may lack."""
         for kind, pid, number in self._captured.stand_ins():
-            if self._holds(key := pid.encode("utf-8", "surrogatepass")):
+            if self._holds(key := persistence_id_bytes(pid)):
                 yield VerifyFinding(
                     kind, ExpectedRecord(ANY_TOPIC, key, number, RowState.EXPECTED, 0)
                 )

@@ -20,7 +20,7 @@ from contextlib import closing
 
 from cachetools import LRUCache
 
-from bridge.core.model.rows import RowKey
+from bridge.core.model.rows import EncodedRowKey, RowKey, persistence_id_bytes
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -108,7 +108,7 @@ class IncrementalCheck:
         self._last: CapturedOffsets | None = None
         self._ahead = Spill()
         self._purged: set[RowKey] = set()
-        self._seen = LRUCache[tuple[bytes, int], None](_REMEMBERED)  # the keys of recent records
+        self._seen = LRUCache[EncodedRowKey, None](_REMEMBERED)  # the keys of recent records
 
     def close(self) -> None:
         """Delete the records carried over to the next round."""
@@ -192,7 +192,7 @@ class IncrementalCheck:
         self, purged: Sequence[RowKey], spill: Spill, source: VerifySource, names: TopicNames
     ) -> Iterator[bytes]:
         """Yield the entities of purged events that belong in a topic, and were not seen there."""
-        keys = ((pid.encode("utf-8", "surrogatepass"), number) for pid, number in purged)
+        keys = ((persistence_id_bytes(pid), number) for pid, number in purged)
         unseen = {key for key in keys if key not in self._seen and not spill.has_record(*key)}
         for entities in entity_batches({pid for pid, _ in unseen}):
             for row in source.rows_of(entities):

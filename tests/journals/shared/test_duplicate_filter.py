@@ -5,8 +5,8 @@ from collections.abc import Collection, Mapping
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.core.model.rows import JournalRow
-from bridge.journals.shared.duplicate_filter import DuplicateFilter, EventKey
+from bridge.core.model.rows import JournalRow, RowKey
+from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from tests.contracts.journal_subject import keys
 
 
@@ -14,7 +14,7 @@ class _Purged:
     """An in-memory record of purged events that counts its queries."""
 
     def __init__(self) -> None:
-        self.events: set[EventKey] = set()
+        self.events: set[RowKey] = set()
         self.lookups = 0
 
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
@@ -22,7 +22,7 @@ class _Purged:
         return {pid: max(n for p, n in self.events if p == pid)
                 for pid in persistence_ids if any(p == pid for p, _ in self.events)}  # fmt: skip
 
-    def among(self, events: Collection[EventKey]) -> Collection[EventKey]:
+    def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         self.lookups += len(events)
         return self.events.intersection(events)
 

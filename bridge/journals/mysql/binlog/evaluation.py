@@ -27,6 +27,9 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
+from bridge.journals.shared.raw_row import (
+    RawFields,
+)
 from bridge.layouts import TagColumn, reference
 
 __all__ = ["CommittedRow", "RowEvaluator"]
@@ -159,7 +162,7 @@ class RowEvaluator:
                     text_bytes += value.size if name in self._not_payload else 0
             tags, kind, metadata = map(decoded, texts)
             time = time if self._layout.timestamp else row.committed_ms
-            raw = (decoded(pid), number, None, 0, None, time, None, None, None, *row.place)
+            raw = (*RawFields(decoded(pid), number, timestamp_ms=time), *row.place)
             content = Content(payload_bytes, text_bytes, payload, tags, kind, None, metadata)
             [event], _ = take_page([raw], self._make, {raw: content}.get, self._limits)
             yield event, key

@@ -21,7 +21,11 @@ from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
 from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent, Body, packed_integer
 from bridge.journals.shared.page_builder import Content
-from bridge.journals.shared.row_mapper import RawRow, usable_id
+from bridge.journals.shared.raw_row import (
+    RawFields,
+    RawRow,
+)
+from bridge.journals.shared.row_mapper import usable_id
 from bridge.layouts import LAYOUTS, Layout
 
 __all__ = [
@@ -297,7 +301,7 @@ class RowDecoder:
         if size <= self._small and data is not None:
             return (pid, number, data, size, first, time, *rest), None
         content = Content(payload_bytes, text_bytes, data, first, *rest)
-        return (pid, number, None, size, None, time, None, None, None), content
+        return RawFields(pid, number, size=size, timestamp_ms=time), content
 
 
 def _bytes(value: Value) -> bytes | None:

@@ -32,7 +32,12 @@ from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowValues, UnreadableError
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.shared.page_builder import MANY_ROWS, Content, take_columns, take_page
-from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.journals.shared.raw_row import (
+    PAYLOAD,
+    SIZE,
+    RawRow,
+)
+from bridge.journals.shared.row_mapper import RowMaker
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 
@@ -45,7 +50,6 @@ Step = tuple[JournalRow | CommittedRow | None, int, GtidState, int]
 `BinlogPosition` after it, which is too slow to create for each row.
 """
 
-_PAYLOAD, _SIZE = 2, 3
 _ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
 _LOOK_BACK = (100, 10_000, 1_000_000)
 """Transactions before an XA COMMIT that are searched for its rows, before the whole log is."""
@@ -261,7 +265,7 @@ class Transactions:
                 outcome.size += 0 if entry.rows else _ROW_OVERHEAD
                 for row in entry.rows:
                     outcome.size += (
-                        row.size if isinstance(row, RowValues) else row[0][_SIZE]
+                        row.size if isinstance(row, RowValues) else row[0][SIZE]
                     ) + _ROW_OVERHEAD
                 if outcome.size > self._limits.max_bytes:
                     outcome.held = None
@@ -333,8 +337,8 @@ class Transactions:
                 else:
                     values, content = logged
                     raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
-                    row = make(raw, raw[_PAYLOAD]) if content is None else self._large(raw, content)
-                    yield row, raw[_SIZE], taken, number
+                    row = make(raw, raw[PAYLOAD]) if content is None else self._large(raw, content)
+                    yield row, raw[SIZE], taken, number
 
     def _by_column(
         self, rows: Sequence[LoggedRow], before: str, number: int
@@ -346,7 +350,7 @@ class Transactions:
         keys = [before] * len(rows), range(number + 1, number + 1 + len(rows))
         columns: list[Sequence[Any]] = [*zip(*plain, strict=True), *keys]
         events = take_columns(columns, self._make, self._limits)
-        return (events, columns[_SIZE]) if events and len(events) == len(rows) else None
+        return (events, columns[SIZE]) if events and len(events) == len(rows) else None
 
     def _large(self, raw: RawRow, content: Content) -> JournalRow:
         [row], _ = take_page([raw], self._make, lambda _: content, self._limits)

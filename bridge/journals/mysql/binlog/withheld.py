@@ -8,7 +8,13 @@ from collections.abc import Callable, Mapping, Sequence
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.paging import PageLimits
-from bridge.core.model.rows import JournalRow, Original, UnreadableRow, original_of
+from bridge.core.model.rows import (
+    JournalRow,
+    Original,
+    UnreadableRow,
+    original_of,
+    persistence_id_bytes,
+)
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions
 from bridge.journals.mysql.db.outbox_table import add_receipts
@@ -18,6 +24,9 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.originals import BACKFILL_BYTES, event_ids, remapped, unfit
 from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.raw_row import (
+    RawFields,
+)
 
 __all__ = ["WithheldRows"]
 
@@ -65,7 +74,7 @@ class WithheldRows:
             return None
         params = {
             "id": ids[0],
-            "entity": event.persistence_id.encode("utf-8", "surrogatepass"),
+            "entity": persistence_id_bytes(event.persistence_id),
             "any_entity": event.persistence_id.startswith(STAND_IN_PREFIX),
             "time": event.timestamp_ms,
         }
@@ -80,7 +89,7 @@ class WithheldRows:
         [(pid, time, payload_bytes, text_bytes, payload, *texts)] = found
         content = Content(int(payload_bytes), int(text_bytes), payload, *map(decoded, texts))
         time = time if table.layout.timestamp else copy.timestamp_ms
-        raw = (decoded(pid), 0, None, 0, None, time, None, None, None)
+        raw = RawFields(decoded(pid), 0, timestamp_ms=time)
         if table.delete_after_ms is not None:
             add_receipts(session, table, [reference["key"]])
         return remapped(copy, take_page([raw], table.row_maker, lambda _: content, self._limits)[0])

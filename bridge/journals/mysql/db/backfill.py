@@ -8,7 +8,7 @@ from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.missing_rows import with_missing
-from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
+from bridge.journals.shared.raw_row import SORT_KEY, RawRow, key_of
 
 __all__ = ["MysqlBackfill"]
 
@@ -43,7 +43,7 @@ class MysqlBackfill:
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
             _, number, time = raw[SORT_KEY:]
-            sort_key = raw[:2] if position.by_entity else (time, *raw[:2])
+            sort_key = key_of(raw) if position.by_entity else (time, *key_of(raw))
             return self._rows.make((*raw[:SORT_KEY], *sort_key), payload)
 
         rows, more = self._rows.page(statement, {"after": number}, limits, make)

@@ -7,6 +7,7 @@ from typing import Any
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition, GapsPosition
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions, literal
@@ -151,7 +152,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
 
     def _conditions(self, parked: Collection[str]) -> dict[str, object]:
         """An IN list cannot be empty, so it also has a value that is no UTF-8."""
-        ids = [b"\xff", *(one.encode("utf-8", "surrogatepass") for one in parked)]
+        ids = [b"\xff", *(persistence_id_bytes(one) for one in parked)]
         return {**super()._conditions(parked), **_reader(self._table), "parked": ids}
 
     def _statement(self, session: MysqlSession, name: str) -> str:

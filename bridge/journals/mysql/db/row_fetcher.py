@@ -14,13 +14,18 @@ from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.outbox_table import RECEIPT_PREFIX
 from bridge.journals.shared.page_builder import Content, take_columns, take_page
-from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
+from bridge.journals.shared.raw_row import (
+    METADATA,
+    PERSISTENCE_ID,
+    SIZE,
+    SORT_KEY,
+    TEXTS,
+    RawRow,
+    key_of,
+)
+from bridge.journals.shared.row_mapper import RowMaker
 
 __all__ = ["RowFetcher", "decoded", "reading_statements"]
-
-_SIZE = 3
-_TEXTS = (4, 6, 7, 8)
-"""The indexes of tags, event type, content type and metadata in a raw row."""
 
 
 def reading_statements(
@@ -108,7 +113,8 @@ class RowFetcher:
         elif number:
             statement, params = self._sql.get("backfill", "content"), {"number": number[0]}
         else:
-            statement, params = self._sql.for_entity("content_by_key", raw[0], raw[1], raw[1])
+            pid, first = key_of(raw)
+            statement, params = self._sql.for_entity("content_by_key", pid, first, first)
         params |= {"payload_limit": limits.payload_bytes, "text_limit": limits.metadata_bytes}
         found = self._session.rows(statement, params)
         if not found:
@@ -121,14 +127,14 @@ def _inline_columns(found: Sequence[RawRow], inline: int) -> list[Sequence[Any]]
     """Return the columns of raw rows; None if a value was withheld or truncated."""
     raw: list[Sequence[Any]] = list(zip(*found, strict=True))
     text_bytes = [0] * len(found)
-    for at in _TEXTS:
+    for at in TEXTS:
         texts = {data: decoded(data) for data in set(raw[at])}
-        if at == _TEXTS[-1] and b"{}" in texts:
+        if at == METADATA and b"{}" in texts:
             texts[b"{}"] = None
         if any(texts):
             text_bytes = list(map(add, text_bytes, [len(data or b"") for data in raw[at]]))
         raw[at] = list(map(texts.get, raw[at]))
-    if max(raw[_SIZE]) > inline or max(text_bytes) > inline:
+    if max(raw[SIZE]) > inline or max(text_bytes) > inline:
         return None
-    raw[_SIZE] = list(map(add, map(add, raw[_SIZE], text_bytes), map(len, raw[0])))
+    raw[SIZE] = list(map(add, map(add, raw[SIZE], text_bytes), map(len, raw[PERSISTENCE_ID])))
     return raw

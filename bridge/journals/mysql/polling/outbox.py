@@ -127,6 +127,6 @@ class MysqlPurgedEvents:
         found = self._session.rows(self._up_to, {"pids": list(persistence_ids)})
         return {pid: int(last) for pid, last in found}
 
-    def among(self, events: Collection[tuple[str, int]]) -> Collection[tuple[str, int]]:
+    def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         found = self._session.rows(self._among, {"events": json.dumps(list(events))})
-        return [(pid, int(nr)) for pid, nr in found]
+        return [RowKey(pid, int(nr)) for pid, nr in found]

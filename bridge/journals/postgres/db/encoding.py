@@ -10,7 +10,12 @@ from typing import Any, Final
 from psycopg import Connection
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.journals.shared.raw_row import (
+    CONTENT_TYPE,
+    TEXTS,
+    RawRow,
+)
+from bridge.journals.shared.row_mapper import RowMaker
 
 __all__ = ["VALID_TEXT", "client_codec", "decoding"]
 
@@ -39,7 +44,6 @@ VALID_TEXT: Final[Mapping[str, str]] = {
 """For each of these encodings, a regular expression for text that the server can convert."""
 
 _CODECS: Final[Mapping[str, str]] = {"SQL_ASCII": "utf-8", **_SINGLE_BYTE}
-_CONTENT_TYPE = 7
 
 
 def client_codec(conn: Connection[Any]) -> str | None:
@@ -58,8 +62,8 @@ def decoding(make: RowMaker, codec: str, *, text_payload: bool) -> RowMaker:
         return None if value is None else value.decode(codec, "surrogateescape")
 
     def decoded(raw: RawRow, payload: bytes | None) -> JournalRow:
-        raw = (*raw[:4], text(raw[4]), raw[5], *map(text, raw[6:9]), *raw[9:])
-        if payload is None or not text_payload or raw[_CONTENT_TYPE]:
+        raw = tuple(text(value) if at in TEXTS else value for at, value in enumerate(raw))
+        if payload is None or not text_payload or raw[CONTENT_TYPE]:
             return make(raw, payload)
         try:
             converted = payload.decode(codec).encode()

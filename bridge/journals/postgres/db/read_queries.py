@@ -20,7 +20,12 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     with_parameters,
 )
-from bridge.journals.shared.row_mapper import RawRow, RowMaker, RowMapper
+from bridge.journals.shared.raw_row import (
+    CONTENT_TYPE,
+    RawRow,
+    key_of,
+)
+from bridge.journals.shared.row_mapper import RowMaker, RowMapper
 
 __all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition"]
 
@@ -157,7 +162,7 @@ class ReadQueries:
 
         An update or a rewrite of the table moves the row, and then only its key finds it.
         """
-        pid, number, location = raw[0], raw[1], raw[7]
+        pid, number, location = *key_of(raw), raw[CONTENT_TYPE]
         params = {
             "pid": pid,
             "first": number,

@@ -11,14 +11,17 @@ from bridge.errors import shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import RawRow
+from bridge.journals.shared.raw_row import (
+    SIZE,
+    TEXTS,
+    RawRow,
+    key_of,
+)
 from bridge.logs import get_logger
 
 __all__ = ["fetch_all", "read_rows", "take_rows"]
 
 _log = get_logger("bridge.journals")
-
-_SIZE = 3
 
 
 def read_rows(
@@ -51,10 +54,11 @@ def take_rows(
 
 
 def _content(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> Content | None:
-    if raw[_SIZE] <= queries.inline_bytes:  # nothing was withheld: the payload is NULL
-        return Content(0, 0, None, raw[4], *raw[6:9])
+    if raw[SIZE] <= queries.inline_bytes:  # nothing was withheld: the payload is NULL
+        return Content(0, 0, None, *(raw[at] for at in TEXTS))
     for query in queries.content(raw):
         if found := fetch_all(conn, query, 1):
             return Content(*found[0])
-    _log.warning("event_deleted_while_read", persistence_id=shortened(raw[0]), seq=raw[1])
+    pid, number = key_of(raw)
+    _log.warning("event_deleted_while_read", persistence_id=shortened(pid), seq=number)
     return None

@@ -138,7 +138,7 @@ class PostgresPurgedEvents:
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
         return dict(self._conn.execute(self._up_to, {"pids": list(persistence_ids)}).fetchall())
 
-    def among(self, events: Collection[tuple[str, int]]) -> Collection[tuple[str, int]]:
+    def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         pids, numbers = zip(*events, strict=True)
         params = {"pids": list(pids), "numbers": list(numbers)}
-        return [(pid, number) for pid, number in self._conn.execute(self._among, params)]
+        return list(map(RowKey._make, self._conn.execute(self._among, params)))

@@ -31,14 +31,19 @@ from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.shared.outbox_table import RECEIPT_PREFIX, warn_of_no_receipts
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
-from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
+from bridge.journals.shared.raw_row import (
+    PAYLOAD,
+    SIZE,
+    SORT_KEY,
+    TEXTS,
+    TIMESTAMP,
+    RawRow,
+)
 from bridge.layouts import reference
 
 __all__ = ["LoggedKey", "UnfitRowsError", "WalRowConverter"]
 
-_PAYLOAD, _SIZE, _TIME = 2, 3, 5
 _ADD_RECEIPTS = "add_receipts"
-_STRINGS = (4, 6, 7, 8)
 _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
 _LENGTH = Struct("!i")
@@ -222,12 +227,12 @@ class WalRowConverter:
         for *raw, number in self._select("streamed", alike):
             row = alike[number - 1]
             if self._table.layout.timestamp is None:
-                raw[_TIME] = row.committed_ms
+                raw[TIMESTAMP] = row.committed_ms
             # Only now is its transaction certainly visible.
             row.is_stored = row.stored is not None and row.stored.exists()
-            if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > self._small:
+            if row.left_out or raw[PAYLOAD] is None or raw[SIZE] > self._small:
                 contents[row.sort_key] = self._content(raw, row.left_out)
-                raw[_PAYLOAD] = None
+                raw[PAYLOAD] = None
             raws.append((*raw, *row.sort_key))
         return raws, contents
 
@@ -246,16 +251,16 @@ class WalRowConverter:
         return [one for number, one in enumerate(events, start=1) if number not in listed]
 
     def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
-        strings = [raw[index] for index in _STRINGS]
+        strings = [raw[index] for index in TEXTS]
         sizes = (left_out[name] for name in self._payloads if name in left_out)
-        payload_bytes = next(sizes, len(raw[_PAYLOAD] or b""))
+        payload_bytes = next(sizes, len(raw[PAYLOAD] or b""))
         metadata_bytes = sum(len(s.encode() if isinstance(s, str) else s) for s in strings if s)
         metadata_bytes += sum(
             size
             for name, size in left_out.items()
             if name not in self._payloads or name == self._tags  # then the tags are unknown
         )
-        return Content(payload_bytes, metadata_bytes, raw[_PAYLOAD], *strings)
+        return Content(payload_bytes, metadata_bytes, raw[PAYLOAD], *strings)
 
     def _select(self, name: str, alike: Sequence[WalRow]) -> list[RawRow]:
         types = alike[0].types

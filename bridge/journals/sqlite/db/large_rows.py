@@ -11,7 +11,14 @@ from typing import Any, NamedTuple
 
 from bridge.core.model.limits import EventLimits
 from bridge.journals.shared.page_builder import Content
-from bridge.journals.shared.row_mapper import RawRow
+from bridge.journals.shared.raw_row import (
+    PERSISTENCE_ID,
+    SEQUENCE_NR,
+    SORT_KEY,
+    RawRow,
+    fields_of,
+    key_of,
+)
 from bridge.journals.sqlite.db.lookups import entity_lookup
 from bridge.journals.sqlite.db.required_columns import without_rowid
 from bridge.journals.sqlite.db.table import SqliteTable
@@ -20,8 +27,6 @@ __all__ = ["LargeRows", "small_values_only"]
 
 SMALL_BYTES = 1_048_576
 """A value up to this size is loaded before it is measured."""
-
-_ORDERING = 9
 
 
 @contextmanager
@@ -59,7 +64,8 @@ class LargeRows:
 
     def sized(self, raw: RawRow) -> RawRow:
         """Return the row with its size."""
-        return (*raw[:3], len(raw[0]) + sum(self._sizes(self._find(raw))), *raw[4:])
+        size = len(raw[PERSISTENCE_ID]) + sum(self._sizes(self._find(raw)))
+        return (*fields_of(raw)._replace(size=size), *raw[SORT_KEY:])
 
     def content(self, raw: RawRow) -> Content:
         """Fetch the columns of a row that are within their limits."""
@@ -73,12 +79,12 @@ class LargeRows:
 
     def _find(self, raw: RawRow) -> _Row:
         table, layout = self._table, self._table.layout
-        if layout.is_own or raw[_ORDERING] is not None:
+        if layout.is_own or raw[SORT_KEY] is not None:
             names = ["payload", "tags", "event_type", "metadata"]
             names += filter(None, [layout.content_type_column])
-            sql, id_ = f"{table.read_table} WHERE ordering = :id", raw[_ORDERING]
+            sql, id_ = f"{table.read_table} WHERE ordering = :id", raw[SORT_KEY]
             return _Row(sql, {"id": id_}, table.read_table, id_, {name: name for name in names})
-        conditions, params = entity_lookup(table, raw[0], raw[1], raw[1])
+        conditions, params = entity_lookup(table, *key_of(raw), raw[SEQUENCE_NR])
         has_rowid = not without_rowid(self._conn, table.table)
         source = table.source_with_rowid if has_rowid else table.source
         stored_in = {

@@ -16,7 +16,12 @@ from bridge.core.model.positions import BackfillPosition, SequencePosition
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import FetchContent, take_page
-from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
+from bridge.journals.shared.raw_row import (
+    SORT_KEY,
+    RawRow,
+    key_of,
+)
+from bridge.journals.shared.row_mapper import RowMaker
 from bridge.journals.sqlite.db.large_rows import LargeRows, small_values_only
 from bridge.journals.sqlite.db.lookups import entity_lookup, sort_key_params
 from bridge.journals.sqlite.db.table import SqliteTable
@@ -61,7 +66,7 @@ class SqlitePageReader:
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
             _, number, time = raw[SORT_KEY:]
-            sort_key = raw[:2] if position.by_entity else (time, *raw[:2])
+            sort_key = key_of(raw) if position.by_entity else (time, *key_of(raw))
             return self._make((*raw[:SORT_KEY], *sort_key), payload)
 
         rows, more = self._page("backfill_page", {"after": number}, make)

@@ -14,6 +14,7 @@ from bridge.core.model.positions import (
     SequencePosition,
     WindowPosition,
 )
+from bridge.core.model.rows import persistence_id_bytes
 from bridge.errors import SetupError
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event
 from bridge.journals.shared.named_sql import named_statements
@@ -90,7 +91,7 @@ class SqliteSource(SqlSource):
     def entities(self) -> Iterator[bytes]:
         for name in ("{journal}", *(["bridge_outbox"] if self._table.install else [])):
             for (pid,) in self._stream(f"SELECT DISTINCT {{key}} FROM {name} AS source"):
-                yield _key(pid)
+                yield persistence_id_bytes(pid)
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
         with self._errors():
@@ -99,13 +100,13 @@ class SqliteSource(SqlSource):
         statement = _SQL["kept_with_meta"] if with_meta else _SQL["kept"]
         for pid, first in self._stream(statement, _SQL["among"], entities=entities):
             if isinstance(first, int):
-                yield _key(pid), first
+                yield persistence_id_bytes(pid), first
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
         if self._table.install is not None:
             statement = _SQL["purged"] if with_rows else _SQL["purged_and_deleted"]
             for pid, first, last in self._stream(statement, _SQL["among"], entities=entities):
-                yield _key(pid), first, last
+                yield persistence_id_bytes(pid), first, last
 
     def close(self) -> None:
         self._db.close()
@@ -178,10 +179,6 @@ def _state(cursor: Cursor | None, row: _Raw) -> int:
             return RowState.BEFORE_START
         return RowState.PURGED if purged else RowState.EXPECTED
     return state_in_backfill(position, (pid, seq), time) if ordering is None else RowState.PENDING
-
-
-def _key(persistence_id: str) -> bytes:
-    return persistence_id.encode("utf-8", "surrogatepass")
 
 
 class _PayloadDigests:
