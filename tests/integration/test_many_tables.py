@@ -5,7 +5,9 @@ import json
 import pytest
 
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from tests.hostile.relays import Relay
 from tests.integration.outbox_stage import OutboxStage
+from tests.waiting import wait_until
 
 _BY_TENANT = {
     "persistence_id": ["$schema", "aggregateid"],
@@ -76,6 +78,41 @@ def test_a_table_that_is_renamed_into_the_journal_is_reported(stage):
     assert stage.values() == {"tenant_b/x": [2]}
     assert stage.verified() == {"missing": 1, "compared": 1}
     assert "renamed into the journal" in stage.bridge.end_of_call("verify").out
+
+
+def test_each_row_has_the_name_that_its_schema_had_when_it_was_written(stage):
+    for name in ("tenant_a", "tenant_b", "draft"):
+        _add_tenant(stage, name)
+    stage.configure(schema="tenant_*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    for table in ("tenant_b.outbox", "draft.outbox"):
+        stage.write("x", 1, table=table)
+    for value in range(200):
+        stage.write("x", value, table="tenant_a.outbox")
+    for old, new in (("tenant_a", "tenant_c"), ("draft", "tenant_a"), ("tenant_b", "archive")):
+        stage.sql(f"ALTER SCHEMA {old} RENAME TO {new}")
+        stage.write("y", 1, table=f"{new}.outbox")
+        stage.write("y", 2, table=f"{new}.outbox")
+    stage.sql("DROP SCHEMA tenant_a CASCADE")
+    stage.drain()
+    before = {"tenant_a/x": list(range(200)), "tenant_b/x": [1]}
+    assert stage.values() == before | {"tenant_c/y": [1, 2], "tenant_a/y": [1, 2]}
+
+
+def test_a_running_relay_publishes_a_table_from_its_schemas_rename_on(stage):
+    for name in ("tenant_a", "draft"):
+        _add_tenant(stage, name)
+    stage.configure(schema="tenant_*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    with Relay(stage.bridge):
+        for table in ("draft.outbox", "tenant_a.outbox"):
+            stage.write("x", 1, table=table)
+        wait_until(stage.values, 60, "the first record")
+        stage.sql("ALTER SCHEMA draft RENAME TO tenant_b")
+        stage.write("x", 2, table="tenant_b.outbox")
+        stage.write("x", 2, table="tenant_a.outbox")
+        wait_until(lambda: stage.values()["tenant_a/x"] == [1, 2], 60, "the last record")
+    assert stage.values() == {"tenant_a/x": [1, 2], "tenant_b/x": [2]}
 
 
 def test_a_table_that_was_unlogged_for_a_time_is_reported(stage):

@@ -10,7 +10,14 @@ from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable, MemberGroup
 from bridge.layouts import Layout, reference
 
-__all__ = ["Member", "is_member_name", "member_groups", "members_of", "tables_like"]
+__all__ = [
+    "Member",
+    "is_member_name",
+    "is_table_name",
+    "member_groups",
+    "members_of",
+    "tables_like",
+]
 
 _OWN = re.compile(rb"bridge_|pg_|information_schema$")
 """Names that no ``*`` matches."""
@@ -102,7 +109,12 @@ def tables_like(conn: Connection, table: JournalTable, schema: str, name: str) -
 
 def is_member_name(table: JournalTable, schema: bytes, name: bytes) -> bool:
     """Return whether a table's name matches the journal's patterns."""
-    return _matches(table.schema, schema) and _matches(table.table, name)
+    return _matches(table.schema, schema) and is_table_name(table, name)
+
+
+def is_table_name(table: JournalTable, name: bytes) -> bool:
+    """Return whether a table's name matches, in whichever schema."""
+    return _matches(table.table, name)
 
 
 def _matches(pattern: str, name: bytes) -> bool:

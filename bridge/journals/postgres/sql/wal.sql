@@ -154,6 +154,12 @@ SELECT FROM pg_catalog.pg_publication AS p
 JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
 WHERE p.pubname = {slot} AND r.prrelid = {oid}::oid
 
+-- name: schema_of
+-- The driver binds the table's oid.
+SELECT convert_to(nspname::text, getdatabaseencoding())
+FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = relnamespace
+WHERE c.oid = %s::oid
+
 -- name: attributes
 -- With dropped columns, which keep their positions.
 SELECT convert_to(attname::text, getdatabaseencoding()),

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.journals.ports.journal import PageLimits
@@ -13,6 +14,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.decoding import Decoder
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.rows import LoggedKey, WalRowConverter
+from bridge.journals.postgres.wal.schema_names import SchemaNames
 from bridge.journals.postgres.wal.slot import require_retained, require_slot, slot_status
 from bridge.journals.postgres.wal.stream import WalStream
 
@@ -44,11 +46,12 @@ def pending_rows(
         barrier = DurabilityBarrier(0)
         barrier.wait_for_current(conn)
         until = slot_status(conn, names).flushed
+        messages = bool(table.message_prefix)
+        open_stream = partial(WalStream, url, label, names.slot, messages=messages)
+        schemas = SchemaNames(conn, names, open_stream)
         reader = WalReader(
-            lambda begin: WalStream(
-                url, label, names.slot, begin, messages=bool(table.message_prefix)
-            ),
-            Decoder(conn, table, names, _BLOCK.event),
+            open_stream,
+            Decoder(conn, table, names, _BLOCK.event, schemas=schemas),
             _BLOCK,
             lambda: barrier.wait_for_current(conn),
             keys_only=True,

@@ -5,7 +5,7 @@ changed them since.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from psycopg import Connection, sql
@@ -13,7 +13,7 @@ from psycopg import Connection, sql
 from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.errors import OperatorError
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.db.table_set import is_member_name
+from bridge.journals.postgres.db.table_set import is_member_name, is_table_name
 from bridge.journals.postgres.wal.member_watch import warn_of_renamed
 from bridge.journals.postgres.wal.pgoutput import (
     MESSAGES,
@@ -23,6 +23,7 @@ from bridge.journals.postgres.wal.pgoutput import (
     message_of,
     values_of,
 )
+from bridge.journals.postgres.wal.schema_names import SchemaNames
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.postgres.wal.withheld import TableLookup, placeholder, withheld_size
 from bridge.layouts import reference
@@ -115,6 +116,7 @@ class Decoder:
 
     Args:
         keeps_rows: keep each whole row that is at most about twice as large as an event may be.
+        schemas: needed to decode the stream of a pattern.
 
     Attributes:
         note_skipped: gets the oid of a table with the layout's columns that no pattern matches.
@@ -128,9 +130,12 @@ class Decoder:
         limits: EventLimits,
         *,
         keeps_rows: bool = False,
+        schemas: SchemaNames | None = None,
     ) -> None:
         self._kept_bytes = 2 * (limits.payload_bytes + limits.metadata_bytes) + _KEY_BYTES
         self._keeps_rows = keeps_rows
+        self._schemas = schemas if table.is_pattern else None
+        self._depend_on_schema: set[int] = set()  # the relations that its name may make members
         self.note_skipped: Callable[[int], None] = lambda _: None
         self._conn = conn
         self._table = table
@@ -151,6 +156,13 @@ class Decoder:
 
     def describe(self, relation: RelationMessage) -> None:
         """Record the columns that a relation's following rows have."""
+        self._keep(relation)
+        self._depend_on_schema.discard(relation.oid)
+        if self._schemas is not None and self._may_be_member(relation):
+            self._depend_on_schema.add(relation.oid)
+            self._schemas.note_described(relation.oid)
+
+    def _keep(self, relation: RelationMessage) -> None:
         if self._relations.get(relation.oid) != relation:
             self._relations[relation.oid] = relation
             self._plans.pop(relation.oid, None)
@@ -166,6 +178,10 @@ class Decoder:
         if row.relation == MESSAGES:
             return self._message(sort_key, row, max_bytes)
         relation = self._relations[row.relation]
+        if self._schemas is not None and row.relation in self._depend_on_schema:
+            schema = self._schemas.schema_of(relation, sort_key[0])
+            if schema != relation.schema:
+                self._keep(relation := replace(relation, schema=schema))
         plan = self._plans.get(row.relation) or self._checked_plan(relation)
         if plan is _FOREIGN:
             self._foreign.add(row.relation)
@@ -288,7 +304,7 @@ class Decoder:
     def _checked_plan(self, relation: RelationMessage) -> _Plan:
         if not self._table.is_pattern:
             self._require_journal(relation)
-        elif not self._is_member(relation, [name for name, _ in relation.columns]):
+        elif not self._is_member(relation):
             self._plans[relation.oid] = _FOREIGN
             return _FOREIGN
         return self._plan(relation)
@@ -323,8 +339,16 @@ class Decoder:
         self._plans[relation.oid] = plan
         return plan
 
-    def _is_member(self, relation: RelationMessage, logged: Sequence[bytes]) -> bool:
-        has_columns = [name.encode() in logged for name in self._table.layout.names]
+    def _has_columns(self, relation: RelationMessage) -> list[bool]:
+        """Return for each of the layout's columns whether the relation has it."""
+        logged = {name for name, _ in relation.columns}
+        return [name.encode() in logged for name in self._table.layout.names]
+
+    def _may_be_member(self, relation: RelationMessage) -> bool:
+        return is_table_name(self._table, relation.name) and any(self._has_columns(relation))
+
+    def _is_member(self, relation: RelationMessage) -> bool:
+        has_columns = self._has_columns(relation)
         if not (any(has_columns) and is_member_name(self._table, relation.schema, relation.name)):
             if all(has_columns):
                 self.note_skipped(relation.oid)

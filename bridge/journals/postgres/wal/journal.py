@@ -35,6 +35,7 @@ from bridge.journals.postgres.wal.publication_watch import TableWatch
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
 from bridge.journals.postgres.wal.rows import WalRowConverter
+from bridge.journals.postgres.wal.schema_names import SchemaNames
 from bridge.journals.postgres.wal.senders import copy_prefix, end_readers
 from bridge.journals.postgres.wal.slot import (
     Slot,
@@ -198,7 +199,15 @@ class WalJournal(PostgresReader):
             end_readers(conn, prefix)
             open_stream = partial(open_stream, copy=prefix)
         keeps_rows = self._table.numbers_events
-        decoder = Decoder(conn, self._table, names, self._limits.event, keeps_rows=keeps_rows)
+        second_stream = partial(WalStream, self._url, f"{self._label} names", names.slot)
+        decoder = Decoder(
+            conn,
+            self._table,
+            names,
+            self._limits.event,
+            keeps_rows=keeps_rows,
+            schemas=SchemaNames(conn, names, second_stream),
+        )
         reader = WalReader(
             open_stream,
             decoder,
