@@ -65,7 +65,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
     "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",
-    "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
+    "purged_rows_left_out": "Rows of the table are not published: no copy shows their numbers.",
     "backfill_order_unknown": "Nothing shows the order of an entity's rows from before `init`.",
     "backfill_rows_missing": (
         "Rows were deleted or changed before the backfill read them, so it cannot publish them."

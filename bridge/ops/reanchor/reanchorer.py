@@ -13,13 +13,14 @@ from bridge.envelope.given_up import LossCause, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
-from bridge.journals.registry import open_outbox_state
+from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.marked_rows import describe_marked_rows
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
+from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
 
 __all__ = ["Reanchorer"]
 
@@ -81,7 +82,7 @@ class Reanchorer(CursorReset):
         """Describe the differences, and the events that could not be compared."""
         found = self.findings.lines()
         earlier = (f"not compared: {one}" for one in describe_losses(self._comparison.losses))
-        if unseen := [*self._unseen(), *earlier]:
+        if unseen := [*self._unseen(), *self._bypassed(), *earlier]:
             return [*(found or ["the topics lack no event that could be read"]), *unseen]
         return found or ["journal and topics agree"]
 
@@ -160,6 +161,16 @@ class Reanchorer(CursorReset):
         if self._comparison.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
         return unseen
+
+    def _bypassed(self) -> list[str]:
+        """Describe the rows that have no number, because the trigger has never seen them."""
+        context = self._context
+        if not trigger_numbers_events(context.config, context.name):
+            return []
+        if not (rows := context.open_installer().bypassed(BYPASSED_LIMIT)):
+            return []
+        found = bypassed_finding(context, rows)
+        return [f"not compared: {found.what}; {found.hint}"]
 
     def _skips_rows(self) -> bool:
         """Return whether the operator has decided to skip rows that may be unpublished."""

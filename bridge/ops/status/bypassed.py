@@ -11,7 +11,7 @@ BYPASSED_LIMIT = 1_000
 
 def bypassed_finding(context: JournalContext, rows: int) -> Finding:
     """Return an error; for events without sequence numbers, whose count is no proof, a warning."""
-    counted = f"journal {context.name}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows"
+    counted = f"{at_least(rows, rows >= BYPASSED_LIMIT)} rows"
     if context.journal.effective_layout.sequence_nr:
         return error(
             f"{counted} bypassed the installation and will not be relayed",

@@ -250,7 +250,8 @@ class _Collector:
         seen.bypassed = installer.bypassed(BYPASSED_LIMIT)
         if seen.bypassed:
             finding = bypassed_finding(self._context, seen.bypassed)
-            self._problems += [finding.what] if finding.severity == "error" else []
+            if finding.severity == "error":
+                self._problems.append(f"journal {self._context.name}: {finding.what}")
         if cursor is not None and not self._problems:
             refusal = id_reuse_problem(self._context, health, cursor)
             self._problems += [refusal.what] if refusal else []
