@@ -1,0 +1,154 @@
+"""The blocks of the pages on replacing a poller run as printed, while an application writes."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import psycopg
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+from ruamel.yaml import YAML
+
+from tests.docs.pages import code_blocks
+from tests.integration.poller import PolledOutbox
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+_DOCS = Path(__file__).parents[2] / "docs"
+_POSTGRESQL, _MYSQL = (
+    (_DOCS / "how-to" / f"poller-{name}.md").read_text(encoding="utf-8")
+    for name in ("postgresql", "mysql")
+)
+_PARTITIONS = 4
+either_way = pytest.mark.parametrize(
+    "log", [pytest.param(True, id="log"), pytest.param(False, id="trigger", marks=pytest.mark.slow)]
+)
+
+
+class _Shell:
+    """Runs blocks in one folder; each has the variables that earlier ones have exported."""
+
+    def __init__(self, folder):
+        self._folder, self._exports = folder, ""
+
+    def run(self, block):
+        with self.running(block) as process:
+            printed, _ = process.communicate(timeout=120)
+        assert process.returncode == 0, printed
+        self._exports += "".join(re.findall(r"(?m)^export .*\n", block))
+        return printed
+
+    @contextmanager
+    def running(self, block):
+        inherited = {k: v for k, v in os.environ.items() if not k.startswith("BRIDGE_")}
+        path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
+        with subprocess.Popen(
+            ["bash", "-e", "-c", self._exports + block],
+            cwd=self._folder,
+            env={**inherited, "PATH": path},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            start_new_session=True,
+        ) as process:
+            try:
+                yield process
+            finally:
+                if process.poll() is None:
+                    os.killpg(process.pid, signal.SIGKILL)
+
+
+def _settings(page):
+    (block,) = code_blocks(page, "ini")
+    return dict(line.split(" = ") for line in block.splitlines())
+
+
+def _outbox(page, folder, url, kafka, app):
+    """Return the page's table, with a topic for its poller."""
+    outbox = PolledOutbox(folder, url, kafka.bootstrap_servers, app)
+    outbox.sql("DROP TABLE outbox", code_blocks(page, "sql")[0])
+    admin = AdminClient({"bootstrap.servers": outbox.servers})
+    admin.create_topics([NewTopic(outbox.topic, _PARTITIONS)])[outbox.topic].result(30)
+    return outbox
+
+
+def _check_and_edit(path, printed, *, log):
+    """Compare the proposal with the page's file, and write that file over it."""
+    yaml = YAML(typ="safe")
+    if not log:
+        printed = re.sub(r"ordering: \w+", "install: outbox", printed)
+    *proposed, _partitioner, _clean_up = printed.splitlines()
+    assert yaml.load(path) == yaml.load("\n".join(proposed))
+    path.write_text(printed)
+
+
+def _follow(page, outbox, folder, port, *, log):
+    page = re.sub(r"@localhost:\d+", f"@127.0.0.1:{port}", page)
+    page = re.sub(r"(app:?) shop", rf"\1 {outbox.app}", page)
+    page = page.replace("localhost:9092", outbox.servers)
+    page = page.replace("tail orders", f"tail {outbox.topic}")
+    discover, init, first_start, relay, check = code_blocks(page, "sh")
+    (configuration,) = code_blocks(page, "yaml")
+    shell = _Shell(folder)
+
+    def length():
+        return outbox.reader.log_length(outbox.topic, _PARTITIONS)
+
+    def consumed_all():
+        return outbox.consumed() == outbox.written
+
+    with ExitStack() as relays:
+        with outbox.writing():
+            with outbox.polling():
+                wait_until(length, 60, "the poller sends")
+                shell.run(discover)
+                _check_and_edit(folder / "bridge.yaml", configuration, log=log)
+            assert "are marked as sent" in shell.run(init)
+            shell.run(first_start)
+            relays.enter_context(shell.running(relay))
+            checked = shell.run(check)
+        wait_until(consumed_all, 60, "each event is in the topic once, and in order")
+    assert '{"n": ' in checked
+    assert "journal and topics agree" in checked.splitlines()[-1]
+
+
+@pytest.mark.parametrize("page", [_POSTGRESQL, _MYSQL], ids=["postgresql", "mysql"])
+def test_no_block_escapes_these_tests(page):
+    languages = re.findall(r"(?m)^```(\w+)", page)
+    assert languages == ["sql", "ini", "sql", "sh", "yaml", "sh", "sh", "sh", "sh"]
+
+
+@pytest.mark.parametrize("page", [_POSTGRESQL, _MYSQL], ids=["postgresql", "mysql"])
+def test_trigger_or_log_has_one_answer(page):
+    answer = re.search(r"\*\*.+?\*\*", (_DOCS / "trigger-or-log.md").read_text(encoding="utf-8"))
+    assert answer[0] in page.replace("your user", "your role")
+
+
+@either_way
+def test_on_postgresql(private_postgres, kafka, app, tmp_path, log):
+    server = private_postgres(_settings(_POSTGRESQL) if log else {"wal_level": "replica"})
+    with psycopg.connect(server.url(), autocommit=True) as admin:
+        admin.execute("CREATE ROLE shop")
+        admin.execute("CREATE DATABASE shop")
+        roles = code_blocks(_POSTGRESQL, "sql")[1]
+        admin.execute(roles if log else roles.replace(" REPLICATION", ""))
+    outbox = _outbox(_POSTGRESQL, tmp_path, server.url("shop"), kafka, app)
+    outbox.sql("ALTER TABLE outbox OWNER TO shop")
+    _follow(_POSTGRESQL, outbox, tmp_path, server.port, log=log)
+
+
+@either_way
+def test_on_mysql(private_mysql, kafka, app, tmp_path, log):
+    settings = _settings(_MYSQL) if log else {"log_bin_trust_function_creators": "1"}
+    server = private_mysql({name.replace("_", "-"): value for name, value in settings.items()})
+    server.run("CREATE DATABASE shop CHARACTER SET utf8mb4")
+    statements = code_blocks(_MYSQL, "sql")[1].splitlines()
+    for statement in statements[:-1] if server.is_mariadb else statements:
+        server.run(statement)
+    outbox = _outbox(_MYSQL, tmp_path, server.url("shop"), kafka, app)
+    _follow(_MYSQL, outbox, tmp_path, server.port, log=log)
