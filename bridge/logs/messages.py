@@ -61,7 +61,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "table_cleaned": "Published rows were deleted from the application's table.",
     "table_not_cleaned": "Published rows stay in the application's table for now.",
     "unread_rows_kept": "Nothing shows that the relay has read these rows; they stay in the table.",
-    "outbox_not_purged": "Published rows stay in the outbox or the log for now; no event waits.",
+    "outbox_not_purged": "Published rows stay in the copy table or log for now; no event waits.",
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
     "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",

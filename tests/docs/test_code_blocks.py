@@ -52,7 +52,8 @@ def _guide(database_url, kafka, app):
         "".join(blocks), "://shop@localhost/shop", "://" + database_url.split("://")[1]
     )
     script = _replaced(script, "localhost:9092", kafka.bootstrap_servers)
-    return install, _replaced(script, "app: shop", f"app: {app}")
+    # `discover` names the first app after the database, which is `shop` in the guide.
+    return install, _replaced(script, "app: store", f"app: {app}")
 
 
 @pytest.fixture
