@@ -2,7 +2,8 @@
 
 A pattern selects rows by that name, and it may be part of their keys. But a stream describes a
 table once, and servers up to at least version 15 do not describe it again after its schema is
-renamed. A new stream always begins with the name of that time.
+renamed. A new stream always begins with the name of that time. Two equal names are taken to have
+no rename between them.
 """
 
 from collections.abc import Callable
