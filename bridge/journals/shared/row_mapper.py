@@ -15,13 +15,7 @@ from typing import Any
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 from bridge.errors import shortened
-from bridge.journals.shared.raw_row import (
-    SORT_KEY,
-    RawFields,
-    RawRow,
-    fields_of,
-    key_of,
-)
+from bridge.journals.shared.raw_row import SORT_KEY, RawFields, RawRow, fields_of, key_of
 from bridge.layouts import Layout, TagColumn, TagFormat, reference
 from bridge.layouts.references import member_at
 

@@ -4,9 +4,7 @@ from collections.abc import Callable
 from functools import lru_cache
 
 from bridge.core.model.rows import UnreadableRow
-from bridge.journals.shared.raw_row import (
-    RawFields,
-)
+from bridge.journals.shared.raw_row import RawFields
 from bridge.journals.shared.row_mapper import RowMapper
 from bridge.layouts import Layout
 

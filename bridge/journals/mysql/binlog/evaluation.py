@@ -27,9 +27,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
-from bridge.journals.shared.raw_row import (
-    RawFields,
-)
+from bridge.journals.shared.raw_row import RawFields
 from bridge.layouts import TagColumn, reference
 
 __all__ = ["CommittedRow", "RowEvaluator"]

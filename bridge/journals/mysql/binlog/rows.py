@@ -21,10 +21,7 @@ from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
 from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent, Body, packed_integer
 from bridge.journals.shared.page_builder import Content
-from bridge.journals.shared.raw_row import (
-    RawFields,
-    RawRow,
-)
+from bridge.journals.shared.raw_row import RawFields, RawRow
 from bridge.journals.shared.row_mapper import usable_id
 from bridge.layouts import LAYOUTS, Layout
 

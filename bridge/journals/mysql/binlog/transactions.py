@@ -32,11 +32,7 @@ from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowValues, UnreadableError
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.shared.page_builder import MANY_ROWS, Content, take_columns, take_page
-from bridge.journals.shared.raw_row import (
-    PAYLOAD,
-    SIZE,
-    RawRow,
-)
+from bridge.journals.shared.raw_row import PAYLOAD, SIZE, RawRow
 from bridge.journals.shared.row_mapper import RowMaker
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter

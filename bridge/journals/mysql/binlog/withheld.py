@@ -24,9 +24,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.originals import BACKFILL_BYTES, event_ids, remapped, unfit
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.raw_row import (
-    RawFields,
-)
+from bridge.journals.shared.raw_row import RawFields
 
 __all__ = ["WithheldRows"]
 

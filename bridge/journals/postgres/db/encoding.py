@@ -10,11 +10,7 @@ from typing import Any, Final
 from psycopg import Connection
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.journals.shared.raw_row import (
-    CONTENT_TYPE,
-    TEXTS,
-    RawRow,
-)
+from bridge.journals.shared.raw_row import CONTENT_TYPE, TEXTS, RawRow
 from bridge.journals.shared.row_mapper import RowMaker
 
 __all__ = ["VALID_TEXT", "client_codec", "decoding"]

@@ -20,11 +20,7 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     with_parameters,
 )
-from bridge.journals.shared.raw_row import (
-    CONTENT_TYPE,
-    RawRow,
-    key_of,
-)
+from bridge.journals.shared.raw_row import CONTENT_TYPE, RawRow, key_of
 from bridge.journals.shared.row_mapper import RowMaker, RowMapper
 
 __all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition"]

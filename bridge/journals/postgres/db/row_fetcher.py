@@ -11,12 +11,7 @@ from bridge.errors import shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.raw_row import (
-    SIZE,
-    TEXTS,
-    RawRow,
-    key_of,
-)
+from bridge.journals.shared.raw_row import SIZE, TEXTS, RawRow, key_of
 from bridge.logs import get_logger
 
 __all__ = ["fetch_all", "read_rows", "take_rows"]

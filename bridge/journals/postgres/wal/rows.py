@@ -31,14 +31,7 @@ from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.shared.outbox_table import RECEIPT_PREFIX, warn_of_no_receipts
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
-from bridge.journals.shared.raw_row import (
-    PAYLOAD,
-    SIZE,
-    SORT_KEY,
-    TEXTS,
-    TIMESTAMP,
-    RawRow,
-)
+from bridge.journals.shared.raw_row import PAYLOAD, SIZE, SORT_KEY, TEXTS, TIMESTAMP, RawRow
 from bridge.layouts import reference
 
 __all__ = ["LoggedKey", "UnfitRowsError", "WalRowConverter"]
