@@ -10,12 +10,12 @@ from bridge.core.model.cursor import Cursor
 from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog, StandbySlot
-from bridge.journals.registry import open_health, open_installer
+from bridge.journals.registry import open_health
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
 from bridge.ops.context import JournalContext
-from bridge.ops.status.bypassed import BYPASSED_LIMIT
+from bridge.ops.status.bypassed import UnseenRows, unseen_rows
 from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.relay.process.takeover_check import installation_problem
 
@@ -219,16 +219,16 @@ class BypassedRows:
         self._is_responsible = is_responsible
         self._interval_s = config.service.bypassed_interval_ms / 1000
         self._due_s = time.monotonic() + min(self._interval_s, _FIRST_COUNT_S)
-        self._rows: int | None = None
+        self._rows: UnseenRows | None = None
 
-    def measure(self) -> int | None:
+    def measure(self) -> UnseenRows | None:
         """Return the latest count, None without one; raises BridgeError."""
         if not self._interval_s or not self._is_responsible():
             self._rows = None
         elif (began_s := time.monotonic()) >= self._due_s:
             self._rows = None
             try:
-                self._rows = open_installer(self._config, self._journal).bypassed(BYPASSED_LIMIT)
+                self._rows = unseen_rows(JournalContext(self._config, self._journal))
             finally:  # a count that timed out was just as expensive
                 took_s = time.monotonic() - began_s
                 self._due_s = time.monotonic() + max(self._interval_s, _REST_FACTOR * took_s)

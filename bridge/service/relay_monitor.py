@@ -138,6 +138,7 @@ class RelayMonitor:
         topics = {topic.name: topic for last in led.values() for topic in last.cursor.topics}
         lags = self._lag.result.value or {}
         blockers = journal.blockers if journal else None
+        bypassed, unmatched = self._bypassed.result.value or (None, None)
         return {
             "kind": "relay",
             "version": __version__,
@@ -158,7 +159,8 @@ class RelayMonitor:
             "blockers": None if blockers is None else [asdict(one) for one in blockers],
             "retained_bytes": journal.kept_log.bytes if journal and journal.kept_log else None,
             "switchover": switchover_json(self._standbys.result.value or ()),
-            "bypassed_rows": self._bypassed.result.value,
+            "bypassed_rows": bypassed,
+            "unmatched_rows": unmatched,
             "topics": [
                 {"tag": names.tag_of(name), "topic": name, "partitions": topic.partitions}
                 for name, topic in sorted(topics.items())
@@ -216,9 +218,9 @@ class RelayMonitor:
             "Entities whose events wait in the dead-letter topic.",
             {shard: last.parked_entities for shard, last in led.items()},
         )
-        yield single(
-            "bypassed_rows", "Rows that the trigger did not see.", self._bypassed.result.value
-        )
+        bypassed, unmatched = self._bypassed.result.value or (None, None)
+        yield single("bypassed_rows", "Rows that the trigger did not see.", bypassed)
+        yield single("unmatched_rows", "Rows that bypassed the trigger or were changed.", unmatched)
         if (lost := self._loss.lost) is not None:
             yield single("lost_events", "Published events that the database has lost.", lost.count)
             yield single(

@@ -29,8 +29,8 @@ def _bypass_the_trigger(outbox):
 
 def _bypassed(outbox):
     [status] = outbox.bridge.end_of_call("status", "--json").json["journals"]
-    assert status["problems"] == []
-    return status["bypassed"]["rows"]
+    assert (status["problems"], status["bypassed"]["rows"]) == ([], 0)
+    return status["unmatched_rows"]
 
 
 @pytest.mark.parametrize("start", ["beginning", "now"])
@@ -52,7 +52,7 @@ def test_the_row_is_counted_until_the_hint_publishes_it(
     assert _bypassed(outbox) == 1
     checked = outbox.bridge.end_of_call("check", "--connect")
     assert (checked.code, "1 rows bypassed the trigger" in checked.out) == (0, True)
-    assert "not compared: 1 rows bypassed" in outbox.bridge.call("cursors", "reanchor", "--dry-run")
+    assert "1 rows bypassed the trigger" in outbox.bridge.call("cursors", "reanchor", "--dry-run")
     insert = f"INSERT INTO outbox {_ROW.format(outbox.topic)}"
     outbox.sql("DELETE FROM outbox WHERE id = 1000", insert)
     outbox.drain()

@@ -93,6 +93,7 @@ tests:
       - {series: 'bridge_relay_state{job="journal-bridge", instance="a", journal="orders", state="needs_operator"}', values: 1x60}
       - {series: 'bridge_parked_entities{job="journal-bridge", journal="orders", shard="0"}', values: 2x60}
       - {series: 'bridge_bypassed_rows{job="journal-bridge", journal="orders"}', values: 3x60}
+      - {series: 'bridge_unmatched_rows{job="journal-bridge", journal="orders"}', values: 3x60}
       - {series: 'bridge_source_retained_bytes{job="journal-bridge", journal="orders"}', values: 81x60}
       - {series: 'bridge_source_retained_limit_bytes{job="journal-bridge", journal="orders"}', values: 100x60}
     promql_expr_test:
@@ -102,6 +103,7 @@ tests:
           - {labels: '{alertname="BridgeNeedsOperator", code="kafka-login"}', value: 1}
           - {labels: '{alertname="BridgeParkedEntity"}', value: 1}
           - {labels: '{alertname="BridgeBypassedRows"}', value: 1}
+          - {labels: '{alertname="BridgeUnmatchedRows"}', value: 1}
           - {labels: '{alertname="BridgeRetainedWal"}', value: 1}
 
   - name: dead letters of a projection, which every worker reports

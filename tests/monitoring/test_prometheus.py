@@ -19,6 +19,7 @@ from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import kafka_settings, pause_store
 from bridge.kafka.state.parked import write_requests
 from tests.hostile.relays import Bridge, write_config
+from tests.integration.outbox_stage import OutboxStage
 from tests.integration.stage import Stage, rows
 from tests.integration.standby import standby_of
 from tests.monitoring.files import alert_rules, dashboard_queries
@@ -97,6 +98,19 @@ def _second_journal(stage, url, folder):
     return bridge
 
 
+def _outbox_with_a_changed_row(stage, url, folder):
+    folder.mkdir()
+    outbox = OutboxStage(folder, url, stage.servers, f"{stage.app}-mail")
+    outbox.create_outbox()
+    journal = {"url": url, "layout": "debezium-outbox"}
+    outbox.configure(ordering="auto")
+    bridge = outbox.bridge.but_for("journals", {"mail": journal}, "mail")
+    bridge.call("init")
+    outbox.write("a", 1)
+    outbox.sql("UPDATE outbox SET payload = '{}'")
+    return bridge
+
+
 def _pause_and_record_a_loss(stage):
     """Write the records of an overdue pause, and of a re-anchoring that has found a lost event."""
     config, now_ms = load_config(stage.bridge.config, {}), int(time.time() * 1000)
@@ -123,9 +137,11 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         billing = stack.enter_context(psycopg.connect(billing_url, autocommit=True))
         billing.execute(_ACTOR_TS)
         second = _second_journal(stage, billing_url, tmp_path)
+        third = _outbox_with_a_changed_row(stage, postgres.create_database(), tmp_path / "mail")
         processes = [
             stack.enter_context(served(stage.bridge, "orders-relay")),
             stack.enter_context(served(second, "billing-relay", bypassed_interval_ms=500)),
+            stack.enter_context(served(third, "mail-relay", bypassed_interval_ms=500)),
             stack.enter_context(served(stage.bridge, "worker", "project", target)),
             stack.enter_context(served(stage.bridge, "failing", "project", "gated:failing")),
         ]
@@ -137,8 +153,10 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
                 alert = f'ALERTS{{alertname="{name}", alertstate="firing", {selector}}}'
                 wait_until(lambda alert=alert: query(alert), LIMIT_S, f"{name} fires")
 
-        wait_until(lambda: query("sum(bridge_leader) == 2"), LIMIT_S, "both relays lead")
-        wait_until(lambda: query("count(up == 1) == 4"), LIMIT_S, "all are scraped")
+        wait_until(lambda: query("sum(bridge_leader) == 3"), LIMIT_S, "all relays lead")
+        wait_until(lambda: query("count(up == 1) == 5"), LIMIT_S, "all are scraped")
+        wait_for_alerts("BridgeUnmatchedRows", journal="mail")
+        assert query('bridge_bypassed_rows{journal="mail"} == 0')
         with standby_of(postgres):
             wait_for_alerts("BridgeSwitchoverUnsafe", journal="orders")
             [of_standbys] = [one for one in dashboard_queries() if "switchover_state" in one]

@@ -3,6 +3,7 @@
 These tests need the repository's history.
 """
 
+import json
 import os
 import subprocess
 import sys
@@ -15,6 +16,9 @@ import sqlalchemy
 
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
+from tests.integration.outbox_stage import OutboxStage
+from tests.service.port import served
+from tests.upgrade.releases import extract
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -134,3 +138,29 @@ def test_init_upgrades_under_writers_and_an_old_relay(
         wait_until(lambda: published("parked") == [1, 2], 60, "the parked entity is released")
     assert published("busy") == written
     bridge.verify()
+
+
+@pytest.mark.parametrize("database", ["database_url", "mariadb_url"])
+def test_a_changed_outbox_row_trips_no_monitor_of_0_3_0(request, tmp_path, kafka, app, database):
+    stage = OutboxStage(tmp_path, request.getfixturevalue(database), kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    stage.configure(ordering="auto")
+    (folder := tmp_path / "released").mkdir()
+    extract("0.3.0", folder)
+
+    def old(*arguments):
+        command = [sys.executable, "-m", "bridge", "-c", str(stage.bridge.config), *arguments]
+        return subprocess.check_output(command, cwd=folder, env={"PATH": os.environ["PATH"]})
+
+    old("init")
+    stage.bridge.call("init")
+    stage.write("a", 1)
+    stage.drain()
+    stage.sql("UPDATE outbox SET payload = '{}'")
+    [before] = json.loads(old("status", "--json"))["journals"]
+    [after] = json.loads(stage.bridge.call("status", "--json"))["journals"]
+    assert (after["bypassed"], after["problems"]) == (before["bypassed"], [])
+    stage.bridge.call("check", "--connect")
+    with served(stage.bridge, "relay", bypassed_interval_ms=200) as relay:
+        relay.wait_for_metric("bridge_unmatched_rows", 1)
+        relay.wait_for_metric("bridge_bypassed_rows", 0)

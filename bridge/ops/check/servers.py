@@ -37,7 +37,7 @@ from bridge.ops.check.topics import (
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
 from bridge.ops.placement import placement
-from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
+from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.status.collect import (
     open_journal_health,
     unpublished_rows,
@@ -85,9 +85,8 @@ def _check_database(context: JournalContext) -> Iterator[CheckResult]:
         yield CheckResult("ok", about, where)
     if context.journal.delete_after_ms is not None:
         yield from catch_errors(about, _check_clean_up(context))
-    if bypassed := installer.bypassed(BYPASSED_LIMIT):
-        found = bypassed_finding(context, bypassed)
-        yield CheckResult(found.severity, about, found.what, found.hint)
+    if unseen := bypassed_finding(context.name, unseen_rows(context)):
+        yield CheckResult(unseen.severity, about, unseen.what, unseen.hint)
 
 
 def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:

@@ -20,7 +20,7 @@ from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.marked_rows import describe_marked_rows
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
-from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
+from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 
 __all__ = ["Reanchorer"]
 
@@ -167,10 +167,8 @@ class Reanchorer(CursorReset):
         context = self._context
         if not trigger_numbers_events(context.config, context.name):
             return []
-        if not (rows := context.open_installer().bypassed(BYPASSED_LIMIT)):
-            return []
-        found = bypassed_finding(context, rows)
-        return [f"not compared: {found.what}; {found.hint}"]
+        found = bypassed_finding(context.name, unseen_rows(context))
+        return [f"not compared: {found.what}; {found.hint}"] if found else []
 
     def _skips_rows(self) -> bool:
         """Return whether the operator has decided to skip rows that may be unpublished."""

@@ -1,26 +1,50 @@
 """What a count of rows that bypassed the trigger means for the operator."""
 
+from typing import NamedTuple
+
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.ops.context import JournalContext
 from bridge.ops.text import at_least
 
-__all__ = ["BYPASSED_LIMIT", "bypassed_finding"]
+__all__ = ["BYPASSED_LIMIT", "UnseenRows", "bypassed_finding", "unseen_rows"]
 
 BYPASSED_LIMIT = 1_000
 
 
-def bypassed_finding(context: JournalContext, rows: int) -> Finding:
-    """Return an error; for events without sequence numbers, whose count is no proof, a warning."""
-    counted = f"{at_least(rows, rows >= BYPASSED_LIMIT)} rows"
-    if context.journal.effective_layout.sequence_nr:
+class UnseenRows(NamedTuple):
+    """The journal's rows of which the trigger has no record, each up to `BYPASSED_LIMIT`.
+
+    Attributes:
+        bypassed: rows with sequence numbers.
+        unmatched: rows without them. One that was changed after its insert looks the same.
+    """
+
+    bypassed: int = 0
+    unmatched: int = 0
+
+
+def unseen_rows(context: JournalContext) -> UnseenRows:
+    """Count them, which scans the journal."""
+    rows = context.open_installer().bypassed(BYPASSED_LIMIT)
+    has_numbers = context.journal.effective_layout.sequence_nr
+    return UnseenRows(bypassed=rows) if has_numbers else UnseenRows(unmatched=rows)
+
+
+def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
+    """Return an error for bypassed rows; for unmatched ones, which prove no loss, a warning."""
+    count = sum(rows)
+    counted = f"journal {journal}: {at_least(count, count >= BYPASSED_LIMIT)} rows"
+    if rows.bypassed:
         return error(
             f"{counted} bypassed the installation and will not be relayed",
             "check whether a trigger is or was disabled; `bridge init` repairs it, but the rows "
             "must be written again unless the relay then asks for `bridge cursors reanchor`",
         )
-    return warning(
-        f"{counted} bypassed the trigger and will not be relayed, or their key, event id or "
-        "payload was changed after their insert",
-        "`bridge init` repairs a disabled trigger and copies such rows. If `bridge verify` still "
-        "lists them, delete them and insert them again",
-    )
+    if rows.unmatched:
+        return warning(
+            f"{counted} bypassed the trigger and will not be relayed, or their key, event id or "
+            "payload was changed after their insert",
+            "`bridge init` repairs a disabled trigger and copies such rows. If `bridge verify` "
+            "still lists them, delete them and insert them again",
+        )
+    return None

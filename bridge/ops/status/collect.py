@@ -39,7 +39,7 @@ from bridge.ops.cursors.show import (
     slowest_cursor,
 )
 from bridge.ops.dlq.listing import ParkedSummary, summary_of
-from bridge.ops.status.bypassed import BYPASSED_LIMIT, bypassed_finding
+from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.retained_wal import retained_wal_problems
@@ -71,6 +71,7 @@ class JournalStatus:
         blockers: open transactions with uncommitted rows; None if they cannot be listed.
         identity_ok: whether the database matches the cursor; None without a cursor.
         bypassed: rows that the trigger or other capture missed, up to `BYPASSED_LIMIT`.
+        unmatched: rows without sequence numbers that it missed, or that were changed.
         outbox: the size of the outbox; None without one.
         kept_log: the WAL retained for the relays; None unless they read it.
         standby_slots: whether each standby has a usable copy of the replication slot.
@@ -94,6 +95,7 @@ class JournalStatus:
     blockers: Sequence[Blocker] | None = ()
     identity_ok: bool | None = None
     bypassed: int | None = None
+    unmatched: int | None = None
     outbox: OutboxSize | None = None
     kept_log: RetainedLog | None = None
     standby_slots: Sequence[StandbySlot] = ()
@@ -188,6 +190,7 @@ class _Collector:
             blockers=seen.blockers,
             identity_ok=seen.identity_ok,
             bypassed=seen.bypassed,
+            unmatched=seen.unmatched,
             outbox=seen.outbox,
             kept_log=seen.kept_log,
             standby_slots=seen.standby_slots,
@@ -246,12 +249,9 @@ class _Collector:
         seen.standby_slots = health.standby_slots()
         seen.blockers = health.blockers()
         seen.outbox = health.outbox(LAG_LIMIT)
-        installer = self._context.open_installer()
-        seen.bypassed = installer.bypassed(BYPASSED_LIMIT)
-        if seen.bypassed:
-            finding = bypassed_finding(self._context, seen.bypassed)
-            if finding.severity == "error":
-                self._problems.append(f"journal {self._context.name}: {finding.what}")
+        seen.bypassed, seen.unmatched = unseen = unseen_rows(self._context)
+        if seen.bypassed and (finding := bypassed_finding(self._context.name, unseen)):
+            self._problems.append(finding.what)
         if cursor is not None and not self._problems:
             refusal = id_reuse_problem(self._context, health, cursor)
             self._problems += [refusal.what] if refusal else []
@@ -265,6 +265,7 @@ class _PartialResults:
     blockers: Sequence[Blocker] | None = ()
     identity_ok: bool | None = None
     bypassed: int | None = None
+    unmatched: int | None = None
     outbox: OutboxSize | None = None
     kept_log: RetainedLog | None = None
     standby_slots: Sequence[StandbySlot] = ()

@@ -48,6 +48,7 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
         "bypassed": None
         if bypassed is None
         else {"rows": bypassed, "at_least": bypassed >= BYPASSED_LIMIT},
+        "unmatched_rows": status.unmatched,
         "outbox": asdict(status.outbox) if status.outbox else None,
         "kept_log": asdict(status.kept_log) if status.kept_log else None,
         "switchover": switchover_json(status.standby_slots),
@@ -88,8 +89,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
     yield from _blocker_lines(status.blockers)
     if status.identity_ok is not None:
         yield "identity", "ok" if status.identity_ok else "MISMATCH"
-    if status.bypassed is not None:
-        yield "bypassed", at_least(status.bypassed, status.bypassed >= BYPASSED_LIMIT)
+    yield from _unseen_lines(status)
     if status.outbox is not None:
         yield "outbox", _outbox_text(status.outbox)
     if status.kept_log is not None:
@@ -102,6 +102,13 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "PROBLEM", problem
     if status.failure is not None:
         yield "FAILED", " → ".join(filter(None, (status.failure.what, status.failure.hint)))
+
+
+def _unseen_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
+    if status.bypassed is not None:
+        yield "bypassed", at_least(status.bypassed, status.bypassed >= BYPASSED_LIMIT)
+    if status.unmatched:
+        yield "unmatched", at_least(status.unmatched, status.unmatched >= BYPASSED_LIMIT)
 
 
 def _blocker_lines(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, str]]:

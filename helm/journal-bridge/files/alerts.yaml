@@ -142,6 +142,15 @@ groups:
           description: At least {{ $value }} rows will not be published.
           runbook: docs/operations/runbooks.md#bridgebypassedrows
 
+      - alert: BridgeUnmatchedRows
+        expr: max by (job, journal) (bridge_unmatched_rows{job="journal-bridge"}) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Rows of journal {{ $labels.journal }} have bypassed the trigger, or were changed.
+          description: At least {{ $value }} rows match no event that the trigger has copied.
+          runbook: docs/operations/runbooks.md#bridgeunmatchedrows
+
       - alert: BridgeProjectionStalled
         # It has lag and stores no offset; or it is in trouble; or it has gone, as a worker does
         # that keeps exiting at the same event.
