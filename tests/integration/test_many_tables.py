@@ -162,6 +162,21 @@ def test_tables_that_the_log_does_not_deliver_are_reported_and_stop_no_other(sta
     assert (report["missing"], list(report["coverage"]["given_up"])) == (3, ["table_not_read"])
 
 
+def test_a_foreign_partition_is_reported(stage):
+    _add_tenant(stage, "tenant_a")
+    stage.sql(
+        "CREATE TABLE tenant_a.outbox_2 (LIKE tenant_a.outbox) PARTITION BY LIST (aggregateid)",
+        "CREATE FOREIGN DATA WRAPPER nowhere",
+        "CREATE SERVER elsewhere FOREIGN DATA WRAPPER nowhere",
+    )
+    stage.configure(schema="tenant_*", table="outbox*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    stage.sql(
+        "CREATE FOREIGN TABLE tenant_a.far PARTITION OF tenant_a.outbox_2 DEFAULT SERVER elsewhere"
+    )
+    assert _reported(stage, "table_not_read") == ["tenant_a.far"]
+
+
 def test_tables_that_join_with_rows_between_two_checks_are_reported(stage):
     _add_tenant(stage, "tenant_a")
     _add_partitioned_tenant(stage, "tenant_b")
