@@ -21,7 +21,7 @@ from bridge.drivers.extras import mysql_driver
 from bridge.drivers.failures import outage, refused
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
-from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.named_sql import like_pattern, named_statements
 from bridge.ops.discover.guessing import status_columns
 from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
 
@@ -140,7 +140,9 @@ class DatabaseSurvey:
     def columns_like(self, schema: str, name: str) -> list[CatalogColumn]:
         """Return the columns of the tables that match two patterns with ``*``, in any case."""
         with self._reading() as conn:
-            return self._columns(conn, "matching", schema=_like(schema), table=_like(name))
+            return self._columns(
+                conn, "matching", schema=like_pattern(schema), table=like_pattern(name)
+            )
 
     def _columns(self, conn: Connection, wanted: str, **params: object) -> list[CatalogColumn]:
         query = statement(self._sql["columns"].format(wanted=self._sql[wanted]))
@@ -246,10 +248,6 @@ def _printed(kind: str, value: Any) -> Any:
     if kind == "uuid" and isinstance(value, bytes):
         return str(UUID(bytes=value)) if len(value) == 16 else value.decode(errors="replace")
     return value
-
-
-def _like(pattern: str) -> str:
-    return re.sub(r"[\\%_]", r"\\\g<0>", pattern).replace("*", "%")
 
 
 def _covers(granted: str, database: str) -> bool:

@@ -10,9 +10,10 @@ from bridge.journals.mysql.binlog.checks import check_dump
 from bridge.journals.mysql.binlog.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import engine_of
+from bridge.journals.mysql.db.name_versions import name_versions
 from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import read_state, write_state
+from bridge.journals.mysql.db.state import MysqlState, read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
@@ -29,6 +30,7 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 from bridge.journals.shared.messages import holds_events, missed_rows
+from bridge.journals.shared.name_changes import record_first_names
 from bridge.journals.shared.witness import new_token
 from bridge.logs import get_logger
 
@@ -187,6 +189,8 @@ class MysqlInstaller(Installer):
             values[_INSTALLED_TIME] = str(newest)
         write_state(session, ("", table.table), values, once=True)
         Triggers(session, table).record()
+        state = MysqlState(self._relay, table.table)
+        record_first_names(state, session, name_versions(session, table))
         list_older_rows(session, self._url, table, ddl.statements)
         record_keys(session, table, ddl.statements)
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable, MemberGroup
+from bridge.journals.shared.named_sql import like_pattern
 from bridge.layouts import Layout, reference
 
 __all__ = [
@@ -103,7 +104,8 @@ def _is_convertible(layout: Layout, types: Mapping[str, str]) -> bool:
 
 def tables_like(conn: Connection, table: JournalTable, schema: str, name: str) -> list[Member]:
     """Return the tables under any two patterns."""
-    params = {"schema": _like(schema), "table": _like(name), "columns": list(table.layout.names)}
+    patterns = {"schema": like_pattern(schema), "table": like_pattern(name)}
+    params = {**patterns, "columns": list(table.layout.names)}
     return list(map(Member._make, conn.execute(load("catalog")["matching_tables"], params)))
 
 
@@ -121,7 +123,3 @@ def _matches(pattern: str, name: bytes) -> bool:
     if "*" in pattern and _OWN.match(name):
         return False
     return bool(re.fullmatch(b".*".join(map(re.escape, pattern.encode().split(b"*"))), name, re.S))
-
-
-def _like(pattern: str) -> str:
-    return re.sub(r"[\\%_]", r"\\\g<0>", pattern).replace("*", "%")

@@ -8,7 +8,6 @@ from psycopg.rows import TupleRow
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.postgres.db.commit_barrier import CommitBarrier
-from bridge.journals.postgres.db.connection import database_errors
 from bridge.journals.postgres.db.durability import Barrier, DurabilityBarrier
 from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.table import JournalTable
@@ -33,6 +32,7 @@ class PollingReader(PostgresReader):
     def _establish(self, conn: Connection[TupleRow], cursor: Cursor | None) -> JournalIdentity:
         """Check the cursor's identity, or write a first witness; then choose the barrier."""
         identity = self._witness.establish(conn, cursor.identity if cursor else None)
+        self._check_names(conn)
         if identity.timeline != NO_TIMELINE:
             self._barrier.reset(identity.timeline)
             self._durability = self._barrier
@@ -58,8 +58,5 @@ class PollingReader(PostgresReader):
         require_wal_functions(conn, "standbys")
         return DurabilityBarrier(self._standbys)
 
-    def _renew(self, conn: Connection[TupleRow], committed: JournalIdentity) -> JournalIdentity:
-        with database_errors("writing the witness"):
-            identity = self._witness.renew(conn, committed)
-            self._durability.wait_for_witness(conn)
-            return identity
+    def _wait_for_witness(self, conn: Connection[TupleRow]) -> None:
+        self._durability.wait_for_witness(conn)

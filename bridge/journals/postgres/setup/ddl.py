@@ -268,7 +268,7 @@ def _grants(names: Names, relay_role: str) -> list[str]:
     purge = ("grant_delete", "grant_purged") if names.table.install == "outbox" else ()
     clean_up = () if table.delete_after_ms is None else ("grant_clean_up",)
     return [
-        *(names.install("grant_schema", schema=name, role=role) for name in _schemas(table)),
+        *(names.install("grant_schema", **_usage(name, role)) for name in _schemas(table)),
         *(names.install("grant_read", relation=name, role=role) for name in readable),
         *(names.install(statement, role=role) for statement in (*purge, *clean_up)),
         names.install("grant_state", role=role),
@@ -284,17 +284,18 @@ def _revokes(names: Names, relay_role: str) -> list[str]:
     return [
         *(names.remove("revoke_read", relation=name, role=role) for name in kept),
         *(names.remove("revoke_clean_up", relation=name, role=role) for name in cleaned),
-        *(
-            names.remove(
-                "revoke_schema",
-                schema=name,
-                schema_name=sql.Literal(name.as_string(None)),
-                role=role,
-                role_name=sql.Literal(role.as_string(None)),
-            )
-            for name in _schemas(table)
-        ),
+        *(names.remove("revoke_schema", **_usage(name, role)) for name in _schemas(table)),
     ]
+
+
+def _usage(schema: sql.Identifier, role: sql.Identifier) -> dict[str, sql.Composable]:
+    """Return the values of a statement about a role's use of a schema."""
+    return {
+        "schema": schema,
+        "schema_name": sql.Literal(schema.as_string(None)),
+        "role": role,
+        "role_name": sql.Literal(role.as_string(None)),
+    }
 
 
 def _schemas(table: JournalTable) -> list[sql.Identifier]:

@@ -14,6 +14,7 @@ from bridge.journals.ports.start import StartRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.name_versions import name_versions
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup import ddl
@@ -23,6 +24,7 @@ from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.trials import check_durability
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import random_pause
+from bridge.journals.shared.name_changes import record_first_names
 
 __all__ = ["PostgresInstaller"]
 
@@ -102,6 +104,8 @@ class PostgresInstaller(Installer):
             start=self._start,
             standbys=self._standbys,
         )
+        state = PostgresState(self._relay, self._table)
+        record_first_names(state, conn, name_versions(conn, state.locate(conn)))
 
     def _uninstall(
         self, conn: Connection[TupleRow], relay_role: str | None, *, drop_events: bool

@@ -234,7 +234,18 @@ DROP INDEX CONCURRENTLY IF EXISTS {index}
 ALTER INDEX {parent_index} ATTACH PARTITION {index}
 
 -- name: grant_schema
-GRANT USAGE ON SCHEMA {schema} TO {role}
+-- A repeated GRANT would change the schema's version, which relays take for a possible rename.
+DO $bridge$
+BEGIN
+  IF NOT EXISTS (
+    SELECT FROM pg_namespace, aclexplode(nspacl) AS granted
+    WHERE oid = to_regnamespace({schema_name}) AND grantee = to_regrole({role_name})
+      AND privilege_type = 'USAGE'
+  ) THEN
+    GRANT USAGE ON SCHEMA {schema} TO {role};
+  END IF;
+END
+$bridge$
 
 -- name: grant_read
 GRANT SELECT ON TABLE {relation} TO {role}

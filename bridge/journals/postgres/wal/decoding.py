@@ -117,8 +117,6 @@ class Decoder:
     Args:
         keeps_rows: keep each whole row that is at most about twice as large as an event may be.
         schemas: needed to decode the stream of a pattern.
-
-    Attributes:
         note_skipped: gets the oid of a table with the layout's columns that no pattern matches.
     """
 
@@ -131,12 +129,13 @@ class Decoder:
         *,
         keeps_rows: bool = False,
         schemas: SchemaNames | None = None,
+        note_skipped: Callable[[int], None] | None = None,
     ) -> None:
         self._kept_bytes = 2 * (limits.payload_bytes + limits.metadata_bytes) + _KEY_BYTES
         self._keeps_rows = keeps_rows
         self._schemas = schemas if table.is_pattern else None
-        self._depend_on_schema: set[int] = set()  # the relations that its name may make members
-        self.note_skipped: Callable[[int], None] = lambda _: None
+        self._depend_on_schema: set[int] = set()  # oids of tables whose own name matches
+        self._note_skipped = note_skipped
         self._conn = conn
         self._table = table
         self._names = names
@@ -350,8 +349,8 @@ class Decoder:
     def _is_member(self, relation: RelationMessage) -> bool:
         has_columns = self._has_columns(relation)
         if not (any(has_columns) and is_member_name(self._table, relation.schema, relation.name)):
-            if all(has_columns):
-                self.note_skipped(relation.oid)
+            if all(has_columns) and self._note_skipped is not None:
+                self._note_skipped(relation.oid)
             return False
         if relation.oid in self._foreign:
             self._foreign.remove(relation.oid)

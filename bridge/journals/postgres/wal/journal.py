@@ -104,12 +104,10 @@ class WalJournal(PostgresReader):
                 watch.check()
             self._require_intact_slot(conn)
             inspect(conn, self._table).require_fit()
+            self._check_names(conn)
             self._barrier.reset(identity.timeline)
             self._barrier.wait_for_current(conn)
-            self._session = session = self._open(conn, catch_up, names, slot, cursor)
-            session.watch = watch
-            if isinstance(watch, MemberWatch):
-                session.decoder.note_skipped = watch.note_skipped
+            self._session = session = self._open(conn, catch_up, names, slot, cursor, watch)
             position = self._first_position(session) if cursor is None else cursor.position
             if cursor is None:  # the slot may be new
                 identity = replace(identity, log=self._state.log_position(conn))
@@ -169,6 +167,7 @@ class WalJournal(PostgresReader):
         names: WalNames,
         slot: Slot,
         cursor: Cursor | None,
+        watch: _Watch | None,
     ) -> "_Session":
         queries = self._queries = self._queries.on(conn)
         now = slot_status(conn, names)
@@ -207,6 +206,7 @@ class WalJournal(PostgresReader):
             self._limits.event,
             keeps_rows=keeps_rows,
             schemas=SchemaNames(conn, names, second_stream),
+            note_skipped=watch.note_skipped if isinstance(watch, MemberWatch) else None,
         )
         reader = WalReader(
             open_stream,
@@ -216,7 +216,9 @@ class WalJournal(PostgresReader):
         )
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
         originals = WalOriginals(self._url, self._label, names, self._limits)
-        return _Session(conn, names, slot, pages, rows, decoder, reader, originals, numbering)
+        return _Session(
+            conn, names, slot, pages, rows, decoder, reader, originals, numbering, watch
+        )
 
     def _first_position(self, session: "_Session") -> Position:
         if session.numbering is not None:
@@ -363,10 +365,10 @@ class _Session:
     reader: WalReader
     originals: WalOriginals
     numbering: Numbering | None
+    watch: _Watch | None
     at: WalPosition | None = None
     arrived: int | None = None
     copy: SlotCopy | None = None
-    watch: _Watch | None = None
     kept_alive: float = float("-inf")
 
     def has_changed(self) -> bool:
