@@ -171,6 +171,8 @@ def test_a_foreign_partition_is_reported(stage):
     )
     stage.configure(schema="tenant_*", table="outbox*", columns=_BY_TENANT)
     stage.bridge.call("init")
+    stage.write("x", 1, table="tenant_a.outbox")
+    stage.drain()  # a backfill would need a server that answers
     stage.sql(
         "CREATE FOREIGN TABLE tenant_a.far PARTITION OF tenant_a.outbox_2 DEFAULT SERVER elsewhere"
     )
