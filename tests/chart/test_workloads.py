@@ -3,10 +3,12 @@
 import json
 
 import pytest
+from ruamel.yaml import YAML
 
 from bridge.envelope.formats.avro.folder import load_schemas
 from tests.chart.rendering import HelmError, Release, template
 from tests.chart.tools import HELM
+from tests.chart.values_schema import CHART
 
 PROJECTION = {"target": "a:b", "image": {"repository": "own", "tag": "1"}}
 
@@ -113,6 +115,20 @@ def test_config_may_have_empty_sections_and_variables(tmp_path):
 def test_mistakes_fail_at_install(helm, values, message):
     with pytest.raises(HelmError, match=message):
         template(values=values, helm=helm)
+
+
+@pytest.mark.parametrize("helm", HELM)
+def test_null_for_any_value_renders_or_names_it(helm):
+    for key in [
+        *YAML(typ="safe").load(CHART / "values.yaml"),
+        "podDisruptionBudget.maxUnavailable",
+    ]:
+        try:
+            outcome = template(flags=["--set", f"{key}=null"], helm=helm)
+        except HelmError as e:
+            outcome = str(e)
+            assert key in outcome.partition("schema")[2], outcome
+        assert ": null" not in outcome, key
 
 
 def test_config_is_required():

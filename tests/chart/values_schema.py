@@ -95,6 +95,11 @@ POD_SETTINGS |= {
 }
 POD = {key: {"$ref": f"#/definitions/{key}"} for key in POD_SETTINGS}
 APPENDED = "secretMounts env envFrom extraVolumes extraVolumeMounts sidecars initContainers"
+# Helm removes a key that is set to null, and the templates read these.
+REQUIRED = (
+    "config image init serviceAccount podDisruptionBudget networkPolicy podMonitor prometheusRule "
+    "dashboard kafkaUser"
+)
 DEPLOYMENT = {
     "deploymentAnnotations": STRING_MAP,
     "strategy": section(
@@ -132,6 +137,7 @@ def values_schema():
     config = config_schema()
     draft = config.pop("$schema")
     values = section(
+        REQUIRED.split(),
         # The default, an empty mapping, has to pass `helm lint`; a template refuses to render it.
         config={"type": "object", "if": {"minProperties": 1}, "then": config},
         schemas={

@@ -121,7 +121,7 @@ The templates here take a workload, a dict of:
 {{- $service := $root.Values.config.service | default dict }}
 {{- $all := list
   (dict "name" "BRIDGE_CONFIG" "value" "/etc/bridge/config/bridge.yaml")
-  (dict "name" "BRIDGE_LOG_LEVEL" "value" $settings.logLevel) }}
+  (dict "name" "BRIDGE_LOG_LEVEL" "value" ($settings.logLevel | default "info")) }}
 {{- if not $service.port }}
 {{- $all = append $all (dict "name" "BRIDGE_SERVICE__PORT" "value" (include "journal-bridge.port" $root)) }}
 {{- end }}
@@ -322,7 +322,7 @@ kind: PodDisruptionBudget
 metadata:
   {{- $metadata | nindent 2 }}
 spec:
-  maxUnavailable: {{ toJson .root.Values.podDisruptionBudget.maxUnavailable }}
+  maxUnavailable: {{ dig "maxUnavailable" 1 .root.Values.podDisruptionBudget | toJson }}
   # In an outage all pods are unready, which must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
