@@ -92,11 +92,12 @@ def test_a_running_relay_warns(request, tmp_path, kafka, app, journal):
         wait_until(has_warned, 60, "the warning")
 
 
-def test_repeated_grants_of_init_and_new_columns_do_not_warn(request, tmp_path, kafka, app):
+def test_grants_of_init_and_new_columns_do_not_warn(request, tmp_path, kafka, app):
     stage = _installed(request, tmp_path, kafka, app, "postgresql", ordering="auto")
     stage.bridge.call("init", "--relay-role", "pg_monitor")
-    stage.drain()
-    stage.bridge.call("init", "--relay-role", "pg_monitor")
+    assert _warnings(stage) == 0
+    other_app = stage.bridge.but_for("app", f"{app}-other", "other")
+    other_app.call("init", "--relay-role", "pg_monitor")
     stage.sql(
         "ALTER TABLE outbox ADD note text", "CREATE INDEX ON outbox (note)", "TRUNCATE outbox"
     )

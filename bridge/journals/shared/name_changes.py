@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeVar
 from bridge.journals.shared.state import SqlState
 from bridge.logs import get_logger
 
-__all__ = ["NameVersion", "record_first_names", "warn_of_name_changes"]
+__all__ = ["NameVersion", "accept_names", "warn_of_name_changes"]
 
 Conn = TypeVar("Conn")
 
@@ -20,7 +20,7 @@ _KEY = "name_versions"
 
 _HINT = (
     "nothing is needed after a GRANT or an ordinary migration. If another table had the journal's "
-    "name meanwhile, insert that table's new rows into the journal"
+    "name meanwhile, insert its new rows into the journal, unless the topics have them"
 )
 
 _log = get_logger("bridge.journals")
@@ -39,10 +39,17 @@ class NameVersion(NamedTuple):
     version: str
 
 
-def record_first_names(state: SqlState[Conn], conn: Conn, versions: Sequence[NameVersion]) -> None:
-    """Store the versions unless some are stored, so that a relay still finds earlier changes."""
-    if versions and state.get(conn, _KEY) is None:
-        state.put(conn, _KEY, _entry(versions))
+def accept_names(
+    state: SqlState[Conn], conn: Conn, before: Sequence[NameVersion], after: Sequence[NameVersion]
+) -> None:
+    """Store the versions that `bridge init` leaves. An earlier change stays for a relay to find."""
+    if after:
+        known = json.loads(state.get(conn, _KEY) or "{}")
+        changed = {one.key for one in before if known.get(one.key, one.version) != one.version}
+        kept = [
+            one._replace(version=known[one.key]) if one.key in changed else one for one in after
+        ]
+        state.put(conn, _KEY, _entry(kept))
 
 
 def warn_of_name_changes(

@@ -30,7 +30,7 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 from bridge.journals.shared.messages import holds_events, missed_rows
-from bridge.journals.shared.name_changes import record_first_names
+from bridge.journals.shared.name_changes import accept_names
 from bridge.journals.shared.witness import new_token
 from bridge.logs import get_logger
 
@@ -65,8 +65,11 @@ class MysqlInstaller(Installer):
     def install(self, relay_role: str | None) -> None:
         with self._connection() as (session, ddl):
             self._precheck(session, ddl, relay_role)
+            before = name_versions(session, self._table)
             self._change(session, ddl, relay_role)
             self._record(session, ddl)
+            state = MysqlState(self._relay, self._table.table)
+            accept_names(state, session, before, name_versions(session, self._table))
             if self._table.numbers_events:
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
             elif self._table.reader is not None:
@@ -189,8 +192,6 @@ class MysqlInstaller(Installer):
             values[_INSTALLED_TIME] = str(newest)
         write_state(session, ("", table.table), values, once=True)
         Triggers(session, table).record()
-        state = MysqlState(self._relay, table.table)
-        record_first_names(state, session, name_versions(session, table))
         list_older_rows(session, self._url, table, ddl.statements)
         record_keys(session, table, ddl.statements)
 

@@ -24,7 +24,7 @@ from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.trials import check_durability
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import random_pause
-from bridge.journals.shared.name_changes import record_first_names
+from bridge.journals.shared.name_changes import accept_names
 
 __all__ = ["PostgresInstaller"]
 
@@ -95,6 +95,7 @@ class PostgresInstaller(Installer):
         )
 
     def _install(self, conn: Connection[TupleRow], relay_role: str | None) -> None:
+        before = name_versions(conn, self._table)
         install.install(
             conn,
             self._table,
@@ -105,7 +106,7 @@ class PostgresInstaller(Installer):
             standbys=self._standbys,
         )
         state = PostgresState(self._relay, self._table)
-        record_first_names(state, conn, name_versions(conn, state.locate(conn)))
+        accept_names(state, conn, before, name_versions(conn, state.locate(conn)))
 
     def _uninstall(
         self, conn: Connection[TupleRow], relay_role: str | None, *, drop_events: bool
