@@ -204,8 +204,10 @@ def test_check_tries_the_privilege_that_init_grants(outbox, log):
         outbox.configure_for(log=log, url=as_relay, delete_after_ms=0)
         checked = outbox.bridge.end_of_call("check", "--connect")
         assert ("published rows can be deleted" in checked.out, checked.code) == (not code, code)
+        assert ("`delete_after_ms` needs DELETE" in checked.out) == bool(code)
     outbox.add("a")
     outbox.drain()
+    assert "cannot list transactions" not in outbox.bridge.call("status")
     with _table(outbox) as table:
         read = table.confirm(table.old_rows((), 10).rows, (), 0)
         assert table.delete(read.rows, ()) == 1

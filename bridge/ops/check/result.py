@@ -79,4 +79,5 @@ def checks_json(checks: Iterable[CheckResult]) -> list[dict[str, Any]]:
 def checks_text(check: CheckResult) -> str:
     """Format a result as a line, with its hint on a second line."""
     hint = "" if check.hint is None else f"\n         → {printable(check.hint)}"
-    return f"{check.level:8} {check.about}: {printable(check.what)}{hint}"
+    what = check.what.removeprefix(f"{check.about}: ")
+    return f"{check.level:8} {check.about}: {printable(what)}{hint}"

@@ -8,7 +8,7 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.routing import require_same_routing
-from bridge.errors import OperatorError
+from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.witness import REANCHOR
@@ -90,8 +90,14 @@ def _check_database(context: JournalContext) -> Iterator[CheckResult]:
 
 
 def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
-    with closing(open_outbox_table(context.config, context.name)) as table:
-        table.delete(table.old_rows((), 0).rows, ())
+    try:
+        with closing(open_outbox_table(context.config, context.name)) as table:
+            table.delete(table.old_rows((), 0).rows, ())
+    except BridgeError as e:
+        if e.code != "database-privilege":
+            raise
+        hint = "`delete_after_ms` needs DELETE: run `bridge init` again, with --relay-role"
+        raise SetupError(e.what, hint, code=e.code) from e
     yield CheckResult(
         "ok", f"journal {context.name}", "published rows can be deleted from its table"
     )

@@ -120,7 +120,7 @@ def cursor_lines(found: CommittedCursor, *, by_id: bool = False) -> Iterator[tup
     """Yield a (label, value) pair for each part of a cursor."""
     cursor, identity = found.cursor, found.cursor.identity
     yield "position", position_text(cursor.position, by_id=by_id)
-    yield "origin", position_text(cursor.origin, by_id=by_id)
+    yield "origin", f"{position_text(cursor.origin, by_id=by_id)} (the first position)"
     yield "rows", f"{cursor.rows} read from the journal since the origin"
     yield "committed", f"{_iso_time(cursor.committed_at_ms)}, offset {found.offset}"
     yield "owner", cursor.owner

@@ -250,7 +250,9 @@ class _Guesser:
     def _type(self) -> None:
         if not self._take("event_type", self._candidates(_TYPE, _STRINGS)):
             others = _ranked((*_TOPIC, ".*type"), _STRINGS, self._free)
-            self.found["event_type"] = Guess(False, f"none found{_alternatives(others)}", True)
+            self.found["event_type"] = Guess(
+                False, f"no column has it{_alternatives(others, 'use ')}", True
+            )
 
     def _key(self) -> None:
         table = self._table

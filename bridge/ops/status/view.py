@@ -1,6 +1,6 @@
 """Format a journal's status as JSON and as text."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
@@ -86,7 +86,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
     if status.cursor and isinstance(position := status.cursor.cursor.position, GapsPosition):
         yield "missing", _missing_text(position.missing)
     yield from discovery_lines(status.discovery) if status.discovery else ()
-    yield from _blocker_lines(status.blockers)
+    yield from _blocker_lines(status)
     if status.identity_ok is not None:
         yield "identity", "ok" if status.identity_ok else "MISMATCH"
     yield from _unseen_lines(status)
@@ -111,8 +111,9 @@ def _unseen_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
         yield "unmatched", at_least(status.unmatched, status.unmatched >= BYPASSED_LIMIT)
 
 
-def _blocker_lines(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, str]]:
-    if blockers is None:
+def _blocker_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
+    blockers = status.blockers
+    if blockers is None and status.ordering != "binlog":  # a log has no missing ids
         hidden = (
             "cannot list transactions, so missing ids never expire; see `bridge check --connect`"
         )

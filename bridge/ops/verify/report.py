@@ -34,7 +34,7 @@ class FindingKind(Enum):
     UNIDENTIFIED = ("unidentified", False, "rows without a sequence number or a known identity")
     EXPIRED = ("expired", False, "no record, but retention may have deleted it")
     BEFORE_CUT_OVER = ("before_cut_over", False, "left to Debezium by `bridge cut-over`")
-    FOREIGN = ("foreign", False, "records from before `bridge cut-over`, or of other services")
+    FOREIGN = ("foreign", False, "records of an earlier publisher, or of other services")
 
     def __init__(self, key: str, is_difference: bool, meaning: str) -> None:
         self.key = key

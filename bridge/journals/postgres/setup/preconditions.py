@@ -16,6 +16,7 @@ from bridge.journals.shared.required_columns import check_journal
 __all__ = ["is_too_old", "server_preconditions", "table_preconditions"]
 
 _MESSAGES_VERSION = 140_000
+_NO_PATTERN = "`*` is a wildcard only with `ordering: wal`, for tables without sequence numbers"
 
 
 def is_too_old(conn: Connection) -> bool:
@@ -33,7 +34,8 @@ def server_preconditions(conn: Connection, table: JournalTable) -> Iterator[Find
         what = "before PostgreSQL 14, pgoutput does not send logical decoding messages"
         yield error(what, "upgrade the server, or use a table", code="database-settings")
     if not table.is_pattern and catalog.schema(conn, table.schema) is None:
-        yield error(f"schema {table.schema} does not exist", "create it first")
+        hint = _NO_PATTERN if "*" in table.schema else "create it first"
+        yield error(f"schema {table.schema} does not exist", hint)
 
 
 def table_preconditions(conn: Connection, table: JournalTable) -> Iterator[Finding]:
