@@ -13,7 +13,6 @@ class Results:
     def __init__(self, root):
         self._root = root
         self._file = root / "build" / "release-check.json"
-        self._by_part = json.loads(self._file.read_text()) if self._file.exists() else {}
 
     def commit(self):
         """Return the commit that the product's files equal; None if they have been edited."""
@@ -22,15 +21,15 @@ class Results:
         return self._git("rev-parse", "--short", "HEAD").stdout.strip()
 
     def record(self, part, commit, *, passed, minutes):
-        self._by_part[part] = {"commit": commit, "passed": passed, "minutes": round(minutes)}
+        result = {"commit": commit, "passed": passed, "minutes": round(minutes)}
         self._file.parent.mkdir(exist_ok=True)
         partial = self._file.with_suffix(".partial")
-        partial.write_text(json.dumps(self._by_part, indent=2))
+        partial.write_text(json.dumps({**self._by_part(), part: result}, indent=2))
         partial.replace(self._file)
 
     def state(self, part):
         """Return ``passed``, ``failed``, ``outdated`` or ``not run``."""
-        if (last := self._by_part.get(part)) is None:
+        if (last := self._by_part().get(part)) is None:
             return "not run"
         if not last["passed"]:
             return "failed"
@@ -40,9 +39,13 @@ class Results:
     def table(self, parts):
         lines = ["| part | result | commit | minutes |", "|---|---|---|---|"]
         for part in parts:
-            last = self._by_part.get(part, {"commit": "", "minutes": ""})
+            last = self._by_part().get(part, {"commit": "", "minutes": ""})
             lines.append(f"| {part} | {self.state(part)} | {last['commit']} | {last['minutes']} |")
         return "\n".join(lines)
+
+    def _by_part(self):
+        """Read the file each time: another run may record other parts meanwhile."""
+        return json.loads(self._file.read_text()) if self._file.exists() else {}
 
     def _git(self, *arguments):
         command = ["git", *arguments]

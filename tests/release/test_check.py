@@ -7,6 +7,7 @@ import pytest
 
 from tests.release.__main__ import check
 from tests.release.parts import OWN_TARGETS, ROOT, parts
+from tests.release.results import Results
 
 _PARTS = {"first": ["first"], "second": ["second"]}
 
@@ -50,6 +51,13 @@ def test_only_a_change_of_the_product_outdates_a_result(root):
     _commit(root, "bridge/b.py")
     assert (check(root, _PARTS, ["second"]), _ran(root)) == (True, ["second"])
     assert (check(root, _PARTS), _ran(root)) == (True, ["first"])
+
+
+def test_runs_side_by_side_keep_each_others_results(root):
+    longer_run = Results(root)
+    assert check(root, _PARTS, ["first"])
+    longer_run.record("second", longer_run.commit(), passed=True, minutes=1)
+    assert [Results(root).state(part) for part in _PARTS] == ["passed", "passed"]
 
 
 def test_edited_code_is_refused(root):
