@@ -5,10 +5,18 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 
 _FULL_PARTS = 12
+_LONG_PARTS = 3
 _SEED_PARTS = 4
 _SEEDS = 10_000
 OWN_TARGETS = ("chart", "cluster", "consumers", "failover", "monitoring", "versions")
 """Folders of `tests` that are left to their own parts."""
+
+LONG_FILES = (
+    "tests/chaos/test_chaos.py",
+    "tests/journals/test_plans.py",
+    "tests/soak/test_reconnects.py",
+)
+"""Cut by test, because one worker runs a whole file, and these would not fit into a part."""
 
 
 def parts():
@@ -18,8 +26,14 @@ def parts():
     seeds = _SEEDS // _SEED_PARTS
     return {
         **{
-            f"full-{n + 1}": ["test-full", f"TESTS={' '.join(files[n::_FULL_PARTS])}"]
+            f"full-{n + 1}": _full(*(f for f in files[n::_FULL_PARTS] if f not in LONG_FILES))
             for n in range(_FULL_PARTS)
+        },
+        **{
+            f"long-{n + 1}": _full(
+                "-p tests.release.sharding", f"--shard {n + 1}/{_LONG_PARTS}", *LONG_FILES
+            )
+            for n in range(_LONG_PARTS)
         },
         **{
             name: [f"test-{name}"]
@@ -32,3 +46,7 @@ def parts():
             for n in range(_SEED_PARTS)
         },
     }
+
+
+def _full(*arguments):
+    return ["test-full", f"TESTS={' '.join(arguments)}"]

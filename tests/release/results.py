@@ -6,6 +6,9 @@ import subprocess
 PRODUCT = ("bridge", "schemas", "helm", "Dockerfile", "pyproject.toml", "constraints.txt")
 """A change to one of these outdates all results."""
 
+_TEST_FILES = ":(glob)tests/**/test_*.py"
+"""So does adding or removing one of these, which moves other files from part to part."""
+
 
 class Results:
     """Kept in build/release-check.json of a checkout."""
@@ -33,8 +36,9 @@ class Results:
             return "not run"
         if not last["passed"]:
             return "failed"
-        differs = self._git("diff", "--quiet", last["commit"], "--", *PRODUCT).returncode
-        return "outdated" if differs else "passed"
+        changes = (["--", *PRODUCT], ["--diff-filter=ADR", "--", _TEST_FILES])
+        differs = (self._git("diff", "--quiet", last["commit"], *one).returncode for one in changes)
+        return "outdated" if any(differs) else "passed"
 
     def table(self, parts):
         lines = ["| part | result | commit | minutes |", "|---|---|---|---|"]
