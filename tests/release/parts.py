@@ -5,7 +5,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 
 _FULL_PARTS = 12
-_LONG_PARTS = 3
+_LONG_PARTS = 4
 _SEED_PARTS = 4
 _SEEDS = 10_000
 OWN_TARGETS = ("chart", "cluster", "consumers", "failover", "monitoring", "versions")
@@ -13,6 +13,7 @@ OWN_TARGETS = ("chart", "cluster", "consumers", "failover", "monitoring", "versi
 
 LONG_FILES = (
     "tests/chaos/test_chaos.py",
+    "tests/hostile/test_hostile.py",
     "tests/journals/test_plans.py",
     "tests/soak/test_reconnects.py",
 )
