@@ -32,7 +32,7 @@ def parts():
         },
         **{
             f"long-{n + 1}": _full(
-                "-p tests.release.sharding", f"--shard {n + 1}/{_LONG_PARTS}", *LONG_FILES
+                "-p tests.release.slicing", f"--slice {n + 1}/{_LONG_PARTS}", *LONG_FILES
             )
             for n in range(_LONG_PARTS)
         },
