@@ -83,6 +83,7 @@ def test_an_earlier_concurrent_append_is_a_conflict(journal: S3Subject, count: i
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(600)  # SeaweedFS delays competing writes, two seconds at a time
 def test_one_of_simultaneous_appends_succeeds(seaweedfs: S3Server) -> None:
     """Not on moto, whose conditional write is not atomic."""
     start = Barrier(8)
