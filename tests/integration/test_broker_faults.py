@@ -80,22 +80,32 @@ def test_a_frozen_broker_loses_and_duplicates_nothing(
 
 
 @pytest.mark.slow
-def test_a_transaction_that_the_broker_aborted_is_retried(fragile_stage: Stage) -> None:
-    """A relay frozen inside a transaction comes back after the broker has aborted it."""
-    with fragile_stage.relay() as relay:
-        with Load(fragile_stage.url, threads=2, pause_s=_CALM_S):
-            fragile_stage.wait_for_traffic(relay)
-            wait_until(lambda: _is_fenced_when_frozen(fragile_stage, relay), 120, "a fence")
-        _expect_all(fragile_stage, relay)
+@pytest.mark.parametrize(
+    ("publisher", "failure"), [("bulk", "not delivered in time"), ("librdkafka", "FENCED")]
+)
+def test_a_transaction_that_the_broker_aborted_is_retried(
+    publisher: str, failure: str, fragile_kafka: KafkaBroker, make_stage: StageFactory
+) -> None:
+    """A relay frozen inside a transaction comes back after the broker has aborted it.
+
+    `bulk` finds its own, shorter deadline expired before the broker can fence it.
+    """
+    kafka = {"publisher": publisher}
+    stage = make_stage(servers=fragile_kafka.bootstrap_servers, more={"kafka": kafka})
+    with stage.relay() as relay:
+        with Load(stage.url, threads=2, pause_s=_CALM_S):
+            stage.wait_for_traffic(relay)
+            wait_until(lambda: _fails_when_frozen(stage, relay, failure), 120, failure)
+        _expect_all(stage, relay)
 
 
-def _is_fenced_when_frozen(stage: Stage, relay: Relay) -> bool:
-    """Return False if it had already requested the commit, or its client expires the records."""
+def _fails_when_frozen(stage: Stage, relay: Relay, failure: str) -> bool:
+    """Return False if it had already requested the commit, or has failed in another way."""
     stage.freeze_inside_a_transaction(relay)
     wait_until(lambda: not stage.reader.has_open_transaction(), 60, "the end of the transaction")
     relay.resume()
     stage.wait_for_traffic(relay, 200)
-    return "FENCED" in relay.printed()
+    return failure in relay.printed()
 
 
 _LOST_IN_CI = {
@@ -125,7 +135,7 @@ def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
     losses = 1 if api is Api.INIT_PRODUCER_ID else 5
     with Proxy(kafka.bootstrap_servers) as proxy:
         stage = make_stage(relay_servers=proxy.address, more={"kafka": {"publisher": publisher}})
-        if api in (Api.INIT_PRODUCER_ID, Api.FIND_COORDINATOR):
+        if api in (Api.INIT_PRODUCER_ID, Api.FIND_COORDINATOR, Api.DESCRIBE_GROUPS):
             proxy.lose_answers(api, losses)  # only requested at startup
         with stage.relay() as relay:
             with Load(stage.url, pause_s=_CALM_S):

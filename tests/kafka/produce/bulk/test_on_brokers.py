@@ -23,10 +23,12 @@ from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
 from tests import services
 from tests.contracts.publisher import BATCH_BYTES, a_cursor
+from tests.hostile.consumer import TopicReader
 from tests.integration.proxy import Api, Proxy
 from tests.kafka.test_contract import RealSubject
 from tests.logs.capture import capture_logs
 from tests.services.kafka_jars import kafka_jars
+from tests.waiting import wait_until
 
 
 @pytest.fixture
@@ -80,6 +82,21 @@ def test_a_producer_that_is_fenced_after_its_batches_commits_nothing(subject, op
     failure = earlier.commit(encode_cursor(a_cursor(9)), check=lambda _: opened() and None)
     assert failure.verdict is Verdict.FENCED
     assert (_numbers(subject, topic), subject.store().latest()) == ([], None)
+
+
+@pytest.mark.slow
+def test_a_transaction_that_the_broker_has_timed_out_commits_nothing(kafka, subject, opened):
+    topic, stalled = subject.topic(), opened()
+    reader = TopicReader(kafka.bootstrap_servers, topic)
+
+    def until_aborted(_offsets):
+        assert reader.has_open_transaction()
+        wait_until(lambda: not reader.has_open_transaction(), 120, "the broker's abort")
+
+    assert (stalled.begin() or stalled.send([OutboundRecord(topic, 0, b"", b"9", 1, [])])) is None
+    assert stalled.commit(encode_cursor(a_cursor(9)), check=until_aborted).verdict is Verdict.FENCED
+    assert _commit(opened(), topic, 1) is None
+    assert (_numbers(subject, topic), subject.store().latest()) == ([1], a_cursor(1))
 
 
 @pytest.mark.parametrize("left", [2, 3])
