@@ -87,17 +87,17 @@ def test_the_snapshot_end_is_not_reported_while_an_open_transaction_has_a_gtid(
         assert gtid in str(extent.end_at_snapshot(session))
 
 
-def test_json_is_refused_only_in_columns_that_are_read(journal: MysqlSubject) -> None:
+def test_reading_continues_when_columns_become_json(journal: MysqlSubject) -> None:
     reading = Reading(journal, start="now")
     journal.run("ALTER TABLE events ADD COLUMN more JSON DEFAULT (JSON_OBJECT('a', 1.5)) FIRST")
     journal.commit(("p", 1))
     reading.restart()
     assert keys(reading.poll()) == [("p", 1)]
     journal.run("ALTER TABLE events MODIFY COLUMN payload JSON")
-    journal.commit(("p", 2))
-    with pytest.raises(OperatorError, match="payload is JSON"):
-        reading.poll()
-    with pytest.raises(SetupError, match="payload is JSON"):
+    for nr in (2, 3):
+        journal.run("""INSERT INTO events VALUES (NULL, 'p', %s, '{"b":1,"a":2}', 'a', 1)""", nr)
+        printed = b'{"a": 2, "b": 1}'
+        assert [(row.sequence_nr, row.payload) for row in reading.poll()] == [(nr, printed)]
         reading.restart()
 
 
