@@ -63,6 +63,12 @@ def _without_offsets(events: list[Event]) -> list[Event]:
     return sorted((replace(one, offset=0) for one in events), key=lambda one: keys([one]))
 
 
+def _assert_replays(rebuilt: list[Event], from_topics: list[Event]) -> None:
+    assert not any(one.replayed for one in from_topics)
+    marked = [replace(one, replayed=True) for one in from_topics]
+    assert _without_offsets(rebuilt) == _without_offsets(marked)
+
+
 @pytest.mark.extended
 def test_each_event_is_applied_once_wherever_it_is_at_the_cut(
     site: Site, monkeypatch: pytest.MonkeyPatch
@@ -262,7 +268,7 @@ def test_handlers_get_the_same_events_as_from_the_topics(
     from_topics = site.applied
     site.rebuild()
     assert [event.offset for event in site.applied] == [-3, -2, -1]
-    assert _without_offsets(site.applied) == _without_offsets(from_topics)
+    _assert_replays(site.applied, from_topics)
     assert from_topics[0].metadata == {"traceparent": "t"}
 
 
@@ -283,11 +289,12 @@ def _rebuilds(site: Site, commit: Callable[..., object], **journal: Any) -> None
     commit(("a", 3))
     site.delete_records(*site.projection.tags)
     site.rebuild()
-    assert _without_offsets(site.applied) == _without_offsets(from_topics)
+    _assert_replays(site.applied, from_topics)
     site.shop.relay()
     site.catch_up()
     assert [number for pid, number in keys(site.applied) if pid == "a"] == [1, 2, 3]
     assert len(site.applied) == 5
+    assert keys([one for one in site.applied if not one.replayed]) == [("a", 3)]
 
 
 def _insert(pid: str, number: int) -> str:
