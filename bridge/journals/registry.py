@@ -71,6 +71,7 @@ def open_journal(
     writes_checkpoint: bool = True,
     heads: HeadsView | None = None,
     only: Shard | None = None,
+    needs_old_rows: bool = True,
 ) -> JournalReader:
     """Return the reader of one shard of a journal, not yet connected.
 
@@ -80,14 +81,16 @@ def open_journal(
             accepted. So a caller that only inspects the journal must pass False.
         heads: the shard's published heads, which a store without an order needs to read events.
         only: the caller drops the rows of all other shards, so the reader may leave them out.
+        needs_old_rows: a first start at the beginning is refused if `bridge init` has not kept the
+            rows from before it.
     """
     factories, target = _resolve(config, name)
     owned = Shard(shard, config.relay.shards)
     interval_s = config.relay.poll_interval_ms / 1000
-    reader = factories.reader(
-        target,
-        ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads(), only, interval_s),
+    options = ReaderOptions(
+        limits, owned, writes_checkpoint, heads or NoHeads(), only, interval_s, needs_old_rows
     )
+    reader = factories.reader(target, options)
     if target.purges_outbox:
         reader = ReaderWithPurgedKeys(reader, lambda: purged_keys(config, name))
     if trigger_numbers_events(config, name):

@@ -39,12 +39,21 @@ class JournalContext:
 
     Args:
         brokers: by default the configured ones.
+        needs_old_rows: see `open_journal`.
     """
 
-    def __init__(self, config: Config, name: str, brokers: Brokers | None = None) -> None:
+    def __init__(
+        self,
+        config: Config,
+        name: str,
+        brokers: Brokers | None = None,
+        *,
+        needs_old_rows: bool = True,
+    ) -> None:
         self.config = config
         self.name = name
         self._brokers = brokers
+        self._needs_old_rows = needs_old_rows
 
     @property
     def journal(self) -> Journal:
@@ -141,5 +150,10 @@ class JournalContext:
     def open_probe(self, shard: int = 0, *, writes_checkpoint: bool = False) -> JournalReader:
         """Return a shard's reader with pages of one row, to try a cursor; see `open_journal`."""
         return open_journal(
-            self.config, self.name, PageLimits(1, 1), shard, writes_checkpoint=writes_checkpoint
+            self.config,
+            self.name,
+            PageLimits(1, 1),
+            shard,
+            writes_checkpoint=writes_checkpoint,
+            needs_old_rows=self._needs_old_rows,
         )

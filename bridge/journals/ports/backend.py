@@ -50,6 +50,7 @@ class ReaderOptions:
     heads: HeadsView = field(default_factory=NoHeads)
     only: Shard | None = None
     poll_interval_s: float = 0.02
+    needs_old_rows: bool = True
 
 
 @dataclass(frozen=True)

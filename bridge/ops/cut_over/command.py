@@ -63,7 +63,8 @@ class CutOverCommand(CursorReset):
         quiet_period_s: float,
         accept_differences: bool = False,
     ) -> None:
-        super().__init__(_reading_everything(config, journal), journal)
+        backfill = config.journals[journal].start == "beginning"  # the context has another `start`
+        super().__init__(_reading_everything(config, journal), journal, needs_old_rows=backfill)
         ledger = self._context.ledger()
         if self._cursors and CutOver.from_notes(ledger.notes) is None:
             raise refusal(
@@ -72,7 +73,6 @@ class CutOverCommand(CursorReset):
                 "a cut-over comes before the relay's first start. If the relay has published "
                 f"nothing that you need, delete the topics {config.app}--{journal}--*",
             )
-        backfill = self._context.journal.start == "beginning"
         choices = Choices(past_init, if_unknown, backfill, accept_differences)
         with closing(self._context.open_health()) as health:
             active_slots = health.other_log_readers()

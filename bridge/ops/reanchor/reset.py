@@ -43,8 +43,9 @@ class CursorReset:
 
     _obeys_start = True
 
-    def __init__(self, config: Config, journal: str) -> None:
-        self._context = context = JournalContext(config, journal, brokers_of(config))
+    def __init__(self, config: Config, journal: str, *, needs_old_rows: bool = True) -> None:
+        context = JournalContext(config, journal, brokers_of(config), needs_old_rows=needs_old_rows)
+        self._context = context
         self._owner = process_name()
         self._context.require_no_running_relays()
         self._cursors = [one.cursor for one in self._context.cursors()]

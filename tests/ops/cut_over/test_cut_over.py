@@ -131,19 +131,45 @@ def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
     keeping.assert_delivered()
 
 
+@pytest.mark.parametrize(
+    ("database", "ordering", "skipped"),
+    [
+        pytest.param("database_url", "snapshot", {}, marks=pytest.mark.extended),
+        pytest.param("mysql_url", "gaps", {"skipped": 2}, marks=pytest.mark.extended),
+        pytest.param("database_url", "wal", {}, marks=pytest.mark.slow),
+        pytest.param("logged_url", "binlog", {}, marks=pytest.mark.slow),
+    ],
+)
+@pytest.mark.parametrize("mysql_product", ["mariadb"])
+@pytest.mark.usefixtures("mysql_product")
+def test_start_now_leaves_out_old_rows_but_no_pending_event(
+    request, tmp_path, kafka, app, database, ordering, skipped
+):
+    url = request.getfixturevalue(database)
+    outbox = Outbox(tmp_path, url, kafka.bootstrap_servers, app, keeps_rows=True)
+    outbox.configure({"start": "now", "ordering": ordering})
+    outbox.write(_BOTH)  # the connector took no snapshot
+    outbox.bridge.call("init")
+    new = outbox.write(_BOTH * 2)
+    outbox.connector_publishes(new[:2])
+    assert outbox.counts() == {"records": 2, "published": 2, "pending": 2} | skipped
+    new += outbox.write(_A)
+    assert outbox.drain().code == 0
+    outbox.assert_delivered(new)
+    report = outbox.bridge.verify()
+    old_rows = "before_start" if ordering in ("wal", "binlog") else "unidentified"
+    assert (report["before_cut_over"], report[old_rows]) == (2, 2)
+
+
 @pytest.mark.slow
-def test_start_now_leaves_out_old_rows_but_no_pending_event(keeping):
+def test_a_start_from_the_beginning_is_refused_if_init_has_left_out_rows(keeping):
     keeping.configure({"start": "now"})
-    keeping.write(_BOTH)  # the connector took no snapshot, and `init` copies no row
+    keeping.write(_BOTH)
     keeping.bridge.call("init")
-    new = keeping.write(_BOTH * 2)
-    keeping.connector_publishes(new[:2])
-    assert keeping.counts() == {"records": 2, "published": 2, "pending": 2}
-    new += keeping.write(_A)
-    assert keeping.drain().code == 0
-    keeping.assert_delivered(new)
-    report = keeping.bridge.verify()
-    assert (report["before_cut_over"], report["unidentified"]) == (2, 2)
+    keeping.connector_publishes(keeping.write(_BOTH))
+    keeping.configure()
+    ended = keeping.cut_over()
+    assert (ended.code, "ran with `start: now`" in ended.err) == (3, True)
 
 
 def test_retention_that_has_passed_init_needs_a_decision(deleting):

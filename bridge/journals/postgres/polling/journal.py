@@ -72,7 +72,7 @@ class PostgresJournal(PollingReader):
         catch_up = self._connect(" catch-up")
         with self._errors("opening"):
             self._table = self._state.locate(conn)
-            if cursor is None:
+            if cursor is None and self._options.needs_old_rows:
                 self._require_first_rows(conn)
             identity = self._establish(conn, cursor)
             self._watch = CatalogWatch(conn, self._table)
@@ -155,7 +155,8 @@ class PostgresJournal(PollingReader):
             return WindowPosition(snapshot)
         if not self._queries.has_backfill:
             return WindowPosition(GENESIS)
-        self._warn_of_lost_numbers(conn)
+        if self._options.needs_old_rows:
+            self._warn_of_lost_numbers(conn)
         return self._backfill_beginning(conn)
 
     def _recent(self, conn: Connection[TupleRow], position: Position) -> list[RowKey]:
