@@ -14,6 +14,7 @@ OWN_TARGETS = ("chart", "cluster", "consumers", "failover", "monitoring", "versi
 LONG_FILES = (
     "tests/chaos/test_chaos.py",
     "tests/hostile/test_hostile.py",
+    "tests/hostile/test_stores.py",
     "tests/journals/test_plans.py",
     "tests/soak/test_reconnects.py",
 )

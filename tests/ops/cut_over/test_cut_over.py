@@ -1,5 +1,7 @@
 """`bridge cut-over` on real servers, with a plain producer in Debezium's place."""
 
+from collections import Counter
+
 import pytest
 from sqlalchemy import text
 
@@ -132,19 +134,20 @@ def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
 
 
 @pytest.mark.parametrize(
-    ("database", "ordering", "skipped"),
+    ("database", "ordering", "old_rows"),
     [
-        pytest.param("database_url", "snapshot", {}, marks=pytest.mark.extended),
-        pytest.param("mysql_url", "gaps", {"skipped": 2}, marks=pytest.mark.extended),
-        pytest.param("database_url", "wal", {}, marks=pytest.mark.slow),
-        pytest.param("logged_url", "binlog", {}, marks=pytest.mark.slow),
+        pytest.param("database_url", "snapshot", "unidentified", marks=pytest.mark.extended),
+        pytest.param("mysql_url", "gaps", "before_cut_over", marks=pytest.mark.extended),
+        pytest.param("database_url", "wal", "before_start", marks=pytest.mark.slow),
+        pytest.param("logged_url", "binlog", "before_start", marks=pytest.mark.slow),
     ],
 )
 @pytest.mark.parametrize("mysql_product", ["mariadb"])
 @pytest.mark.usefixtures("mysql_product")
 def test_start_now_leaves_out_old_rows_but_no_pending_event(
-    request, tmp_path, kafka, app, database, ordering, skipped
+    request, tmp_path, kafka, app, database, ordering, old_rows
 ):
+    """Only with MariaDB's trigger does the cut-over read the old rows, and skip them itself."""
     url = request.getfixturevalue(database)
     outbox = Outbox(tmp_path, url, kafka.bootstrap_servers, app, keeps_rows=True)
     outbox.configure({"start": "now", "ordering": ordering})
@@ -152,13 +155,14 @@ def test_start_now_leaves_out_old_rows_but_no_pending_event(
     outbox.bridge.call("init")
     new = outbox.write(_BOTH * 2)
     outbox.connector_publishes(new[:2])
+    skipped = {"skipped": 2} if ordering == "gaps" else {}
     assert outbox.counts() == {"records": 2, "published": 2, "pending": 2} | skipped
     new += outbox.write(_A)
     assert outbox.drain().code == 0
     outbox.assert_delivered(new)
     report = outbox.bridge.verify()
-    old_rows = "before_start" if ordering in ("wal", "binlog") else "unidentified"
-    assert (report["before_cut_over"], report[old_rows]) == (2, 2)
+    counts = Counter({"before_cut_over": 2}) + Counter({old_rows: 2})
+    assert {key: report[key] for key in counts} == counts
 
 
 @pytest.mark.slow
