@@ -137,6 +137,7 @@ def bridge(migrated, kafka, app, tmp_path):
     return bridge
 
 
+@pytest.mark.extended
 @pytest.mark.servers
 @pytest.mark.parametrize(
     "url",

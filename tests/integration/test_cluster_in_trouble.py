@@ -263,6 +263,7 @@ def test_throttled_by_a_quota_the_relay_is_slow_and_gets_through(
     trio.judge()
 
 
+@pytest.mark.extended
 def test_a_new_topic_is_found_whichever_broker_is_queried(cluster: KafkaBroker, app: str) -> None:
     """Other brokers learn of a topic shortly after the broker that created it."""
     one, *others = (

@@ -148,6 +148,7 @@ def test_no_event_is_lost_in_an_upgrade_to_version_18(tmp_path, kafka, app, monk
                 one.bridge.verify()
 
 
+@pytest.mark.extended
 def test_a_seal_needs_every_event_published_and_can_be_called_off(stage):
     stage.create_outbox()
     stage.configure()

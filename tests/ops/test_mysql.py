@@ -11,6 +11,7 @@ from tests.services.mysql import database_of
 _SUBJECTS = {"bridge": BRIDGE, "actor-ts": ACTOR_TS}
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("layout", ["actor-ts", pytest.param("bridge", marks=pytest.mark.slow)])
 def test_every_command_works_on_a_journal_that_is_read_from_the_binary_log(

@@ -61,6 +61,7 @@ def _lost_events(bridge):
     return bridge.end_of_call("status", "--json").json["journals"][0]["lost_events"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shards", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_one_relay_reanchors_reports_the_loss_and_all_go_on(diverged, postgres, shards):
     stage, copy = diverged

@@ -91,6 +91,7 @@ def test_a_running_relay_goes_on_after_added_partitions_are_accepted(make_stage)
     stage.judge_payloads(late=0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("command", "key", "value"),
     [
@@ -115,6 +116,7 @@ def test_the_old_relay_does_not_undo_an_accepted_change(make_stage, command, key
     assert sorted(numbers) == [1, 2, 3, 4]
 
 
+@pytest.mark.extended
 def test_a_command_leaves_the_operators_pause_and_one_automatic_pause_wins(make_stage):
     stage = make_stage()
     stage.append(rows("a", 2))

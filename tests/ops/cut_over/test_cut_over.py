@@ -81,6 +81,7 @@ def _assert_only_pending_events_are_published(outbox):
     assert (report["expired"], report["coverage"]["complete"]) == (0, False)
 
 
+@pytest.mark.extended
 def test_other_commands_name_it_and_a_dry_run_changes_nothing(deleting):
     expected = _killed_with_one_partition_behind(deleting)
     for command in (["relay", "--until-caught-up"], ["cursors", "reanchor", "--yes"], ["verify"]):
@@ -206,6 +207,7 @@ def test_a_transaction_that_commits_after_later_ones_is_not_lost(deleting):
     deleting.bridge.verify()
 
 
+@pytest.mark.extended
 def test_a_running_connector_is_detected_before_during_and_after(deleting, monkeypatch):
     deleting.bridge.call("init")
     events = deleting.write(_BOTH * 3)
@@ -345,6 +347,7 @@ def _missing(outbox):
     return [(one["persistence_id"], one["detail"]) for one in found["examples"].get("missing", ())]
 
 
+@pytest.mark.extended
 def test_verify_still_fails_afterwards_with_json_keys_and_tombstones(keeping, monkeypatch):
     records = {"format": "debezium", "debezium": {"key_converter": "json", "tombstones": True}}
     keeping.configure(records=records)

@@ -60,11 +60,12 @@ def test_running_workers_send_no_mail_twice(site: Site) -> None:
     box.expect("a1 a2 b1 c1 d1 e1", "a1 b1 c1 d1")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("kind", "are_deleted"),
     [
         ("psycopg", True),
-        pytest.param("mariadb", False, marks=pytest.mark.extended),
+        ("mariadb", False),
         pytest.param("memory", False, marks=pytest.mark.slow),
     ],
 )
