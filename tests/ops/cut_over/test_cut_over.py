@@ -134,29 +134,37 @@ def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
     keeping.assert_delivered()
 
 
+_NUMBERED = {"columns": {"sequence_nr": "n"}}
+
+
 @pytest.mark.parametrize(
-    ("database", "ordering", "old_rows"),
+    ("database", "mysql_product", "ordering", "columns", "old_rows"),
     [
-        pytest.param("database_url", "snapshot", "unidentified", marks=pytest.mark.extended),
-        pytest.param("mysql_url", "gaps", "before_cut_over", marks=pytest.mark.extended),
-        pytest.param("database_url", "wal", "before_start", marks=pytest.mark.slow),
-        pytest.param("logged_url", "binlog", "before_start", marks=pytest.mark.slow),
+        pytest.param(*case, marks=marks)
+        for *case, marks in (
+            ("database_url", None, "snapshot", {}, "unidentified", pytest.mark.extended),
+            ("database_url", None, "snapshot", _NUMBERED, "before_cut_over", pytest.mark.slow),
+            ("database_url", None, "wal", {}, "before_start", pytest.mark.slow),
+            ("mysql_url", "mariadb", "gaps", {}, "before_cut_over", pytest.mark.extended),
+            ("mysql_url", "mysql", "gaps", {}, "before_cut_over", pytest.mark.slow),
+            ("logged_url", "mariadb", "binlog", {}, "before_start", pytest.mark.slow),
+            ("logged_url", "mysql", "binlog", {}, "before_start", pytest.mark.slow),
+        )
     ],
 )
-@pytest.mark.parametrize("mysql_product", ["mariadb"])
 @pytest.mark.usefixtures("mysql_product")
 def test_start_now_leaves_out_old_rows_but_no_pending_event(
-    request, tmp_path, kafka, app, database, ordering, old_rows
+    request, tmp_path, kafka, app, database, ordering, columns, old_rows
 ):
-    """Only with MariaDB's trigger does the cut-over read the old rows, and skip them itself."""
+    """Where the cut-over can read the old rows, it skips them itself."""
     url = request.getfixturevalue(database)
     outbox = Outbox(tmp_path, url, kafka.bootstrap_servers, app, keeps_rows=True)
-    outbox.configure({"start": "now", "ordering": ordering})
+    outbox.configure({"start": "now", "ordering": ordering} | columns)
     outbox.write(_BOTH)  # the connector took no snapshot
     outbox.bridge.call("init")
     new = outbox.write(_BOTH * 2)
     outbox.connector_publishes(new[:2])
-    skipped = {"skipped": 2} if ordering == "gaps" else {}
+    skipped = {"skipped": 2} if old_rows == "before_cut_over" else {}
     assert outbox.counts() == {"records": 2, "published": 2, "pending": 2} | skipped
     new += outbox.write(_A)
     assert outbox.drain().code == 0
