@@ -11,6 +11,7 @@ from functools import reduce
 from io import StringIO
 from operator import getitem
 from pathlib import Path
+from subprocess import TimeoutExpired
 from tempfile import TemporaryDirectory
 from types import TracebackType
 from typing import Any, Self
@@ -109,6 +110,9 @@ class Bridge:
             process = launch(["-c", str(self.config), *arguments], out, err)
             try:
                 return Ended(process.wait(timeout_s), out.read_text(), err.read_text())
+            except TimeoutExpired as e:
+                e.add_note(f"its log so far:\n{err.read_text()}")
+                raise
             finally:
                 _discard(process)
 

@@ -40,6 +40,9 @@ _WATERMARK = {
 }
 _PARTITIONS = 2
 _LIMIT_S = 240.0
+_SWEEPS_S = 720.0
+"""For waits that take whole sweeps. On a busy machine these are slower, and also longer: the kills
+take more time, in which the writers write more."""
 
 
 @pytest.mark.timeout(900)
@@ -64,13 +67,13 @@ def _run_and_check(store: Store, kills: int, kafka: KafkaBroker, app: str, folde
     run = _Run(store, kafka.bootstrap_servers, app, folder)
     writers = run.write(kills)
     wait_until(lambda: now_ms() > writers.newest_ms, _LIMIT_S, "no event is dated ahead")
-    run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
+    run.bridge.run("relay", "--until-caught-up", timeout_s=_SWEEPS_S)
     assert run.missing() <= writers.after_holes, "one reconciliation finds every event"
     writers.write_long_ago()  # the index scan has passed other events only by chance
     with Relay(run.bridge) as relay:
-        wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed, and a sweep")
+        wait_until(lambda: not run.missing(), _SWEEPS_S, "the holes are passed, and a sweep")
         relay.check_alive()
-    run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
+    run.bridge.run("relay", "--until-caught-up", timeout_s=_SWEEPS_S)
     _judge(writers.written, list(run.reader.read()), app)
     verified = run.bridge.verify()
     [status] = json.loads(run.bridge.call("status", "--json"))["journals"]
