@@ -41,6 +41,7 @@ def _is_marked(url):
     return any(value for (value,) in run_sql(url, query))
 
 
+@pytest.mark.extended
 @_on("psycopg", "sqlite", "mariadb")
 def test_reanchor_refuses_a_flushed_journal_until_a_dump_is_loaded(bridge, migrated, tmp_path):
     _append("anna")

@@ -173,6 +173,7 @@ def test_the_tables_on_mariadb_are_documented(check_tables, logged_url, journal)
     check_tables(logged_url, journal)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("journal", _LAYOUTS)
 def test_the_tables_on_sqlite_are_documented(check_tables, tmp_path, journal):
     check_tables(f"sqlite:///{tmp_path}/shop.db", journal)

@@ -190,6 +190,7 @@ def test_a_row_that_commits_while_the_seal_waits_for_its_lock_undoes_the_seal(st
     stage.write("a", 2)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["no seal", "removed seal", "new table"])
 def test_a_new_slot_is_refused_if_rows_may_have_been_written_before_it(stage, fault):
     stage.create_outbox("outbox_a")

@@ -24,7 +24,11 @@ def _state(file):
 
 @pytest.mark.parametrize(
     ("entity", "retention_ms"),
-    [("e", -1), pytest.param("other", -1, marks=pytest.mark.slow), ("other", 0)],
+    [
+        ("e", -1),
+        pytest.param("other", -1, marks=pytest.mark.slow),
+        pytest.param("other", 0, marks=pytest.mark.extended),
+    ],
 )
 @pytest.mark.usefixtures("_runs_end_abruptly")
 def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(

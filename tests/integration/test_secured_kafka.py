@@ -271,6 +271,7 @@ def test_both_clients_connect(secured_kafka, tmp_path, connection):
     assert errors_of_both_clients(servers, properties) == [None, None]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("connection", "code", "words"),
     [

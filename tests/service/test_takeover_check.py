@@ -12,6 +12,7 @@ from tests.integration.stage import rows
 from tests.service.port import served
 
 
+@pytest.mark.extended
 def test_relays_that_could_not_take_over_stay_unready_and_out_of_the_group(make_stage, postgres):
     stage = make_stage({"shards": 2}, partitions=2)
     changes = {
