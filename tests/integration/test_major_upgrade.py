@@ -149,6 +149,22 @@ def test_no_event_is_lost_in_an_upgrade_to_version_18(tmp_path, kafka, app, monk
 
 
 @pytest.mark.extended
+def test_rows_without_a_time_are_the_same_history_after_their_copies_are_purged(stage):
+    stage.create_outbox()
+    stage.configure(ordering="snapshot", start="now")
+    stage.bridge.call("init")
+    stage.drain()
+    stage.write("a", 1, 2)
+    with Relay(stage.bridge) as relay:
+        copies = "SELECT 1 FROM bridge_public_outbox.bridge_outbox"
+        wait_until(lambda: not stage.sql(copies), 60, "the copies are purged")
+        relay.terminate()
+    stage.bridge.call(*_REANCHOR)
+    stage.sql("UPDATE outbox SET type = 'Other'")
+    _refused(stage, _REANCHOR, "not the same history")
+
+
+@pytest.mark.extended
 def test_a_seal_needs_every_event_published_and_can_be_called_off(stage):
     stage.create_outbox()
     stage.configure()

@@ -183,11 +183,16 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
     ledger = context.ledger()
     contents, absent = RowDigests(), dict[EncodedRowKey, TopicRecord]()
     source = context.source if context.cut_over(ledger.notes) else None
-    for record in read_records(context.brokers.settings, tails, contents=True, source=source):
+    # Without a time column, only the trigger's copy had the record's time, and it may be purged.
+    is_untimed = context.journal.effective_layout.timestamp is None
+    settings = context.brokers.settings
+    for record in read_records(settings, tails, contents=True, parts=is_untimed, source=source):
         if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
             continue
         pid, number = persistence_id_text(record.key), record.sequence_nr
         rows, _ = journal.read_entity(pid, number, number)
+        if record.parts and (time_ms := record.parts[2]) is not None:
+            rows = [row._replace(timestamp_ms=time_ms) for row in rows]
         if not rows:
             absent[record.key, number] = record
         elif contents.of(rows[0]) != record.content:
