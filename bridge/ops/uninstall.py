@@ -29,6 +29,10 @@ _DRAIN = (
     "run `bridge relay --until-caught-up` for each app that reads the journal; or add "
     "--drop-events if the events may stay unpublished"
 )
+_NO_CURSORS = (
+    "cannot know whether every row is published, because the cursors cannot be read{cause}; the "
+    "table keeps its rows"
+)
 
 
 @dataclass(frozen=True)
@@ -39,7 +43,7 @@ class Removal:
         objects: the database objects; none if the backend cannot list them.
         lost: describes the unpublished events that were dropped, if there were any.
         unknown: describes events that may have been lost earlier: with the log or the trigger, or
-            before the backfill.
+            before the backfill; and rows that could not be checked.
         parked: describes the parked events, or why they cannot be counted; None if there are none.
     """
 
@@ -70,40 +74,60 @@ def uninstall_journal(
     else:
         at_risk = _at_risk(context, installer)
     loss = at_risk and f"that would drop {at_risk}"
-    if not drop_events and (why := loss or _unpublished_rows(context, installer)):
+    rows = _RowCheck() if drop_events or loss else _check_rows(context, installer)
+    if not drop_events and (why := loss or rows.unpublished):
         what = f"journal {name} was not uninstalled: {why}"
         raise SetupError(what, _DRAIN, code="events-present")
     unknown = None if at_risk else _lost_earlier(installer, position)
     if context.journal.install is not None and any("bridge_state" in one for one in before):
         unknown = _missed_by_trigger(installer)
-    if deleted := _lost_from_backfill(context, installer):
-        unknown = f"{unknown}; {deleted}" if unknown else deleted
+    remarks = (unknown, _lost_from_backfill(context, installer), rows.unknown)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
     removed = [one for one in before if one not in after]
     may_have_run = removed or not context.journal.capabilities.has_commit_order
     parked = _parked_events(context) if may_have_run else None
-    return Removal(removed, at_risk, unknown, parked)
+    return Removal(removed, at_risk, "; ".join(filter(None, remarks)) or None, parked)
 
 
-def _unpublished_rows(context: JournalContext, installer: Installer) -> str | None:
-    """Describe an outbox table's unpublished rows, which nothing identifies after an uninstall."""
-    if context.journal.effective_layout.sequence_nr is not None or not installer.objects():
-        return None
+@dataclass(frozen=True)
+class _RowCheck:
+    """Describes an outbox table's unpublished rows, or why it is unknown whether it has any."""
+
+    unpublished: str | None = None
+    unknown: str | None = None
+
+
+def _check_rows(context: JournalContext, installer: Installer) -> _RowCheck:
+    """Look for unpublished rows that stay in an outbox table."""
+    journal = context.journal
+    if journal.effective_layout.sequence_nr is not None or not installer.objects():
+        return _RowCheck()
     try:
         progress, cause = _progress(context), ""
     except BridgeError as e:
         progress, cause = None, f" ({e.what})"
-    if progress and progress.parked:
-        return f"{_events(sum(one.count for one in progress.parked))} parked and not published"
+    if progress and (parked := sum(one.count for one in progress.parked)):
+        return _RowCheck(f"{_events(parked)} parked and not published")
     position = progress.cursor.position if progress else None
     # A lost log is no reason to refuse, as in `_lost_earlier`: no relay could publish its rows.
     with suppress(SetupError, OperatorError), closing(context.open_health()) as health:
-        if progress is None and _is_drained(context.journal, installer, health.outbox(1)):
-            return None
+        if progress is None:
+            outbox = health.outbox(1)
+            if _is_drained(journal, installer, outbox):
+                return _RowCheck()
+            if _hides_progress(journal, installer, outbox):
+                return _RowCheck(unknown=_NO_CURSORS.format(cause=cause))
         if count := health.lag(position, LAG_LIMIT).rows:
-            return f"it has at least {_events(count)} not known to be published{cause}"
-    return None
+            return _RowCheck(f"it has at least {_events(count)} not known to be published{cause}")
+    return _RowCheck()
+
+
+def _hides_progress(journal: Journal, installer: Installer, outbox: OutboxSize | None) -> bool:
+    """Return whether relays have run, but the database cannot show which rows they published."""
+    if outbox is not None:
+        return bool(outbox.readers and journal.outbox_retention_ms)
+    return isinstance(installer, RecordsStart) and installer.start_record().has_run
 
 
 def _is_drained(journal: Journal, installer: Installer, outbox: OutboxSize | None) -> bool:

@@ -67,10 +67,23 @@ def test_uninstall_needs_no_brokers_if_the_database_shows_that_all_is_published(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("product", "log", "start"), [("mariadb", True, "beginning"), ("mariadb", False, "now")]
+    ("product", "log", "journal"),
+    [("mariadb", True, {}), ("postgresql", False, {"outbox_retention_ms": -1})],
 )
-def test_uninstall_refuses_if_only_the_brokers_could_tell(outbox, log, start):
-    journal = {"columns": {"sent": None}, "topics": {"name": "{app}.{tag}"}, "start": start}
+def test_uninstall_goes_on_and_says_so_if_only_the_brokers_could_tell(outbox, log, journal):
+    outbox.configure_for(log=log, **journal)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    outbox.servers = "unused.invalid:9092"
+    outbox.configure_for(log=log, **journal)
+    assert "cannot know whether every row is published" in outbox.bridge.call("uninstall")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("product", "log"), [("mariadb", False), ("postgresql", False)])
+def test_uninstall_refuses_without_brokers_if_the_database_shows_a_waiting_row(outbox, log):
+    journal = {"columns": {"sent": None}, "topics": {"name": "{app}.{tag}"}, "start": "now"}
     outbox.configure_for(log=log, **journal)
     outbox.bridge.call("init")
     outbox.drain()
