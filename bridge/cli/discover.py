@@ -16,7 +16,7 @@ __all__ = ["discover"]
 def discover(
     database_url: str, bootstrap_servers: str, table: str | None, app: str | None, helm: bool
 ) -> None:
-    """Print a configuration for an existing outbox or journal table.
+    """Print a configuration for an existing outbox or journal.
 
     Comments in the output mark the guesses and show a sample record. Passwords become variables.
     Only reads the database, and does not connect to Kafka.

@@ -7,6 +7,7 @@ import click
 from click.core import ParameterSource
 
 from bridge import __version__
+from bridge.cli.acknowledge import acknowledge
 from bridge.cli.acls import acls
 from bridge.cli.check import check
 from bridge.cli.config import config
@@ -56,6 +57,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     projection,
     status,
     verify,
+    acknowledge,
     tail,
     cursors,
     cut_over,

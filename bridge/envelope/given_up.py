@@ -1,39 +1,14 @@
-"""The causes of events that were, or may have been, left unpublished; and their notes in Kafka."""
+"""The notes in the parked topic that report lost events, and those that acknowledge them."""
 
 from collections.abc import Iterator, Mapping
-from enum import Enum
 from typing import Final
 
-__all__ = ["LossCause", "Losses", "given_up_note", "noted_losses"]
+from bridge.core.model.losses import LossCause, Losses
+
+__all__ = ["acknowledgement_notes", "given_up_note", "is_acknowledged", "noted_losses"]
 
 _NOTE: Final = "given-up"
-
-
-class LossCause(Enum):
-    """Why the topics may lack events that no comparison finds. The keys are public and stored."""
-
-    REANCHOR = ("reanchor", "any events that a re-anchor could not read or has skipped")
-    BACKFILL = ("backfill_rows_missing", "rows that the backfill did not find")
-    NO_TOPIC = ("rows_without_topic", "rows that named no topic")
-    REPEATED_KEY = ("keys_repeated", "dropped rows with the key of an earlier event")
-    EXPIRED = ("events_given_up", "any events whose sequence numbers have expired")
-    DISCARDED = ("discarded", "events that an operator has discarded")
-    STATEMENT = ("events_possibly_missed", "any events of statements that were logged as text")
-    RENAMED = (
-        "table_joined_late",
-        "the older rows of a table that was attached or renamed into the journal",
-    )
-    UNDONE = ("table_change_undone", "any rows from while a table was renamed or unlogged")
-    UNREAD = ("table_not_read", "the rows of a table that the log does not deliver")
-    TRIGGER = ("trigger_repaired", "any rows that the trigger missed before its repair")
-
-    def __init__(self, key: str, meaning: str) -> None:
-        self.key = key
-        self.meaning = meaning
-
-
-Losses = Mapping[LossCause, int | None]
-"""The time of each cause's latest occurrence, in Unix ms; None if it is unknown."""
+_ACKNOWLEDGED: Final = "acknowledged"
 
 
 def given_up_note(cause: LossCause, at_ms: int, shard: int = 0) -> dict[str, bytes]:
@@ -48,6 +23,17 @@ def given_up_note(cause: LossCause, at_ms: int, shard: int = 0) -> dict[str, byt
 def noted_losses(notes: Mapping[str, bytes]) -> dict[LossCause, int]:
     """Return the `Losses` in the notes of all shards."""
     return {cause: max(times) for cause in LossCause if (times := list(_times(cause, notes)))}
+
+
+def acknowledgement_notes(losses: Losses) -> dict[str, bytes]:
+    """Return notes by name. They hold the reports' own times, so a later report stays open."""
+    return {f"{_ACKNOWLEDGED}/{cause.key}": b"%d" % (at_ms or 0) for cause, at_ms in losses.items()}
+
+
+def is_acknowledged(cause: LossCause, at_ms: int | None, notes: Mapping[str, bytes]) -> bool:
+    """Return whether a note acknowledges the report of that time."""
+    until = notes.get(f"{_ACKNOWLEDGED}/{cause.key}", b"")
+    return until.isdigit() and (at_ms or 0) <= int(until)
 
 
 def _times(cause: LossCause, notes: Mapping[str, bytes]) -> Iterator[int]:

@@ -7,13 +7,16 @@ from dataclasses import dataclass
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.losses import Losses
 from bridge.envelope.lost_events import LostEvents
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog, StandbySlot
 from bridge.journals.registry import open_health
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
+from bridge.ops.audit.losses import losses_in_database, open_losses
 from bridge.ops.context import JournalContext
 from bridge.ops.status.bypassed import UnseenRows, unseen_rows
 from bridge.ops.status.collect import open_journal_health, unpublished_rows
@@ -57,6 +60,9 @@ class JournalProbe:
 
     Args:
         is_leading: whether the relay leads a shard, which makes an inspection unnecessary.
+
+    Attributes:
+        losses: those that the database records; kept during an outage.
     """
 
     def __init__(self, config: Config, journal: str, is_leading: Callable[[], bool]) -> None:
@@ -65,6 +71,7 @@ class JournalProbe:
         self._is_leading = is_leading
         self._health: JournalHealth | None = None
         self._fit = False
+        self.losses: Losses = {}
 
     def measure(self) -> JournalFacts:
         """Probe the journal. Raises BridgeError."""
@@ -74,11 +81,13 @@ class JournalProbe:
         unfit = None if known else installation_problem(self._config, self._journal)
         self._fit = unfit is None
         blockers = kept_log = None
-        # Neither affects readiness: the relay itself fails if it needs them.
+        # None of these affects readiness: the relay itself fails if it needs them.
         with suppress(SetupError, OperatorError):
             blockers = health.blockers()
         with suppress(SetupError, OperatorError):
             kept_log = health.kept_log()
+        with suppress(SetupError, OperatorError):
+            self.losses = losses_in_database(self._config.journals[self._journal], health)
         return JournalFacts(unfit, blockers, kept_log, time.time())
 
     def close(self) -> None:
@@ -236,27 +245,36 @@ class BypassedRows:
 
 
 class LossReader:
-    """Reads the loss that an automatic re-anchoring has recorded, whichever relay ran it."""
+    """Follows the journal's reports of lost events, whichever relay or command has made them.
 
-    def __init__(self, config: Callable[[], Config], journal: str) -> None:
+    Attributes:
+        losses: the open reports; None before the first read.
+        lost: the loss that an automatic re-anchoring has found.
+    """
+
+    def __init__(self, config: Callable[[], Config], journal: str, probe: JournalProbe) -> None:
         self._config = config
         self._journal = journal
+        self._probe = probe
         self._context = _KeptContext(journal)
-        self._store: KafkaParkedStore | None = None
+        self._stores: list[KafkaParkedStore] = []
+        self.losses: Losses | None = None
         self.lost: LostEvents | None = None
 
     def measure(self) -> None:
-        """Update `lost`, which keeps its value during an outage; raises BridgeError."""
+        """Update the attributes, which keep their values during an outage; raises BridgeError."""
         config = self._config()
-        if config.relay.on_database_change != "reanchor":
-            return
-        if self._store is None:
-            topics = self._context(config).topics
-            if not topics.facts([parked_topic_name(config.app, self._journal)]):
-                return
-            self._store = parked_store(config, self._journal, 0)
-        self.lost = LostEvents.from_notes(self._store.follow().notes)
+        if len(self._stores) < config.relay.shards:
+            topic = parked_topic_name(config.app, self._journal)
+            facts = self._context(config).topics.facts([topic]).get(topic)
+            partitions = range(facts.partitions if facts else 0)
+            self._stores = [parked_store(config, self._journal, one) for one in partitions]
+        ledger = ParkedLedger()
+        for store in self._stores:
+            ledger.add(store.follow())
+        self.lost = LostEvents.from_notes(ledger.notes)
+        self.losses = open_losses(ledger, self._probe.losses)
 
     def close(self) -> None:
-        """Drop the reader; the next one starts over, with the current credentials."""
-        self._store = None
+        """Drop the readers; the next ones start over, with the current credentials."""
+        self._stores = []

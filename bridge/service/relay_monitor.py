@@ -12,12 +12,14 @@ from prometheus_client import Metric
 from bridge import __version__
 from bridge.core.clean_up import KeptBecause
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.losses import LossCause
 from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import BridgeError
 from bridge.journals.ports.health import SWITCHOVER_STATES
 from bridge.journals.shared.log_silence import silent_log
 from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
+from bridge.ops.audit.losses import losses_json
 from bridge.ops.status.switchover import switchover_json, worst_by_standby
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.observer import InstanceReport
@@ -87,7 +89,7 @@ class RelayMonitor:
         self._lag = PeriodicCheck("the lag", meter.measure, interval_s)
         bypassed = BypassedRows(config, self._journal, self._counts_bypassed)
         self._bypassed = PeriodicCheck("for bypassed rows", bypassed.measure, interval_s)
-        self._loss = LossReader(lambda: process.config, self._journal)
+        self._loss = LossReader(lambda: process.config, self._journal, contact)
         self._losses = PeriodicCheck(
             "for lost events", self._loss.measure, interval_s, close=self._loss.close
         )
@@ -149,6 +151,7 @@ class RelayMonitor:
             **self.health().as_json(),
             "pause": (pause := self._process.pause) and pause.as_json(),
             "lost_events": (lost := self._loss.lost) and lost.as_json(),
+            "losses": losses_json(self._loss.losses or {}),
             "last_error": last_error
             and {**(error_json(last_error[0]) or {}), "at_ms": last_error[1]},
             "relays": None
@@ -190,6 +193,11 @@ class RelayMonitor:
             "leader", "1 if this process leads the shard.", {s: s in led for s in self._shards}
         )
         yield by_shard(
+            "publishing",
+            "1 if this process leads the shard, and its latest read or commit has succeeded.",
+            {shard: self._publishes(shard) for shard in self._shards},
+        )
+        yield by_shard(
             "lag_records",
             "Committed rows after the shard's cursor, counted in the journal up to a limit.",
             {shard: one.lag.rows for shard, one in lags.items()},
@@ -222,6 +230,14 @@ class RelayMonitor:
         bypassed, unmatched = self._bypassed.result.value or (None, None)
         yield single("bypassed_rows", "Rows that the trigger did not see.", bypassed)
         yield single("unmatched_rows", "Rows that bypassed the trigger or were changed.", unmatched)
+        if (losses := self._loss.losses) is not None:
+            is_open = {cause.key: cause in losses for cause in LossCause}
+            is_open["bypassed_rows"] = bool(bypassed)  # a count, which ends with its rows
+            yield gauge(
+                "bridge_loss_reported",
+                "1 from a report of lost or possibly lost events until it is acknowledged.",
+                [({**journal, "cause": cause}, value) for cause, value in is_open.items()],
+            )
         if (lost := self._loss.lost) is not None:
             yield single("lost_events", "Published events that the database has lost.", lost.count)
             yield single(
@@ -270,6 +286,12 @@ class RelayMonitor:
         report = self._process.report
         shards = report.shards.items() if report else ()
         return {shard: self.activity.commits[shard] for shard, one in shards if one.claimed}
+
+    def _publishes(self, shard: int) -> bool:
+        report = self._process.report
+        found = report.shards.get(shard) if report else None
+        is_silent = silent_log((self._process.config.app, self._journal)) is not None
+        return found is not None and found.proven and found.error is None and not is_silent
 
     def _counts_bypassed(self) -> bool:
         """Return whether this process counts bypassed rows.

@@ -225,6 +225,7 @@ def test_messages_are_published_without_any_table(stage):
     assert 'no valid JSON at $."body"' in parked["reason"]
     assert "is no JSON" in stage.bridge.call("dlq", "show", parked["persistence_id"], "--payload")
     assert stage.verified() == {"compacted": 3, "parked": 1, "compared": 0}
+    assert "acknowledged message_not_transactional" in stage.bridge.call("acknowledge")
 
 
 @pytest.mark.extended

@@ -186,3 +186,38 @@ tests:
           - {labels: '{projection="hangs"}', value: 1}
           - {labels: '{projection="exits"}', value: 1}
           - {labels: '{projection="unready"}', value: 1}
+
+  - name: nothing is published by a failing leader, a crash loop or one failing shard
+    interval: 1m
+    input_series:
+      - {series: 'bridge_publishing{job="journal-bridge", journal="lone", shard="0"}', values: 1 0x9}
+      - {series: 'bridge_publishing{job="journal-bridge", journal="crashing", shard="0"}', values: 0 stale 0 stale 0 stale 0 stale 0}
+      - {series: 'bridge_publishing{job="journal-bridge", journal="half", shard="0"}', values: 1x10}
+      - {series: 'bridge_publishing{job="journal-bridge", journal="half", shard="1"}', values: 1 0x9}
+      - {series: 'bridge_publishing{job="journal-bridge", instance="a", journal="handed-over", shard="0"}', values: 1 0x9}
+      - {series: 'bridge_publishing{job="journal-bridge", instance="b", journal="handed-over", shard="0"}', values: 0x3 1x6}
+      - {series: 'bridge_publishing{job="journal-bridge", journal="paused", shard="0"}', values: 1 0x9}
+      - {series: 'bridge_pause_alert_timestamp_seconds{job="journal-bridge", journal="paused"}', values: _ 3600x9}
+    promql_expr_test:
+      - expr: count by (journal) (max_over_time(ALERTS{alertstate="firing", alertname="BridgeNotPublishing"}[10m]))
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{journal="lone"}', value: 1}
+          - {labels: '{journal="crashing"}', value: 1}
+          - {labels: '{journal="half"}', value: 1}
+
+  - name: an acknowledgement ends both alerts of a database's loss
+    interval: 1m
+    input_series:
+      - {series: 'bridge_lost_events{job="journal-bridge", journal="orders"}', values: 2x9}
+      - {series: 'bridge_lost_events_timestamp_seconds{job="journal-bridge", journal="orders"}', values: 0x9}
+      - {series: 'bridge_loss_reported{job="journal-bridge", journal="orders", cause="events_lost"}', values: 1x4 0x4}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", journal="orders"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="BridgeLossReported"}', value: 1}
+          - {labels: '{alertname="BridgeEventsLost"}', value: 1}
+      - expr: ALERTS{journal="orders"}
+        eval_time: 6m
+        exp_samples: []

@@ -174,7 +174,9 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
             "ALTER TABLE events DISABLE TRIGGER ALL; INSERT INTO events VALUES ('a', 1, '{}', "
             "'red', 1)"
         )
-        wait_for_alerts("BridgeBypassedRows", journal="billing")
+        wait_for_alerts(
+            "BridgeBypassedRows", "BridgeLossReported", "BridgeNotPublishing", journal="billing"
+        )
         wait_for_alerts(
             "BridgeLateRecord", "BridgeParkedEntity", "BridgeRetainedWal", journal="orders"
         )
@@ -195,7 +197,7 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
             "BridgeNeedsOperator", "BridgeNoLeader", "BridgeLagGrowing", journal="billing"
         )
         _pause_and_record_a_loss(stage)
-        wait_for_alerts("BridgePaused", "BridgeEventsLost", journal="orders")
+        wait_for_alerts("BridgePaused", "BridgeEventsLost", "BridgeLossReported", journal="orders")
         fired = query("count by (alertname) (max_over_time(ALERTS[10m]))")
         assert {one["metric"]["alertname"] for one in fired} == {r["alert"] for r in alert_rules()}
 

@@ -166,6 +166,10 @@ class RelayMachine(Generic[R]):
     Args:
         encoder: builds the records of late, parked and released rows.
         batch_bytes: the first producer's limit for a record batch.
+
+    Attributes:
+        must_commit: set by the driver while it has records that wait for a transaction. The next
+            poll then leads to one, even without rows.
     """
 
     def __init__(
@@ -178,6 +182,7 @@ class RelayMachine(Generic[R]):
         self._releases = ReleaseQueue()
         self._phase = Phase.OPENING
         self.stats = RelayStats()
+        self.must_commit = False
         self.cursor: Cursor | None = None
         self._committed_identity: JournalIdentity | None = None
         self._renewed_identity: JournalIdentity | None = None
@@ -377,7 +382,7 @@ class RelayMachine(Generic[R]):
         )
 
     def _is_caught_up(self) -> bool:
-        return self._drained and self._settings.until_caught_up
+        return self._drained and self._settings.until_caught_up and not self.must_commit
 
     def _must_end(self) -> bool:
         return self._reopen or self.accumulator.halt is not None
@@ -389,8 +394,8 @@ class RelayMachine(Generic[R]):
 
     def _is_idle(self, now_ms: float) -> bool:
         """Return whether to commit a cursor even without rows."""
-        idle_ms = now_ms - self._committed_at_ms
-        return self._witness_uncommitted or idle_ms >= self._settings.idle_commit_ms
+        is_due = now_ms - self._committed_at_ms >= self._settings.idle_commit_ms
+        return self._witness_uncommitted or self.must_commit or is_due
 
     def _begin(self, effect: ReaderEffect) -> ReaderEffect:
         if isinstance(effect, CheckTopics):

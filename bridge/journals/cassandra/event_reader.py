@@ -7,6 +7,7 @@ from itertools import chain, count
 from cassandra import ReadFailure
 from cassandra.cluster import ResponseFuture, Session
 
+from bridge.core.model.losses import LossCause
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange, EventsRead, leading_ranges
@@ -15,6 +16,7 @@ from bridge.journals.cassandra.grouped_reads import GroupedReads
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable, Slice
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraEventReader"]
@@ -147,7 +149,12 @@ class CassandraEventReader:
                     reached = row.sequence_nr
                     yield row
                 else:
-                    _log.error("number_used_twice", entity=row[0], sequence_nr=row.sequence_nr)
+                    report_loss(
+                        _log.error,
+                        LossCause.REPEATED_NUMBER,
+                        entity=row[0],
+                        sequence_nr=row.sequence_nr,
+                    )
             if reached >= wanted.last:
                 return
 

@@ -1,4 +1,4 @@
-"""Possible losses that only the database records, because their finder does not write to Kafka."""
+"""Possible losses that the database records, as their evidence may go before Kafka has a note."""
 
 from collections.abc import Mapping
 from typing import Final, Protocol, runtime_checkable
@@ -19,6 +19,7 @@ UNREAD_KEY: Final = "table_not_read"
 """Keys of a relay in `bridge_state`: the time of the latest such log event, in Unix ms."""
 
 TRIGGER_REPAIRED: Final = "trigger_repaired"
+"""The key of a table in `bridge_state`: the time of the latest repair, in Unix ms."""
 
 
 @runtime_checkable

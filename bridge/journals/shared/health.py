@@ -35,7 +35,10 @@ class SqlHealth(LazyConnection[Handle], JournalHealth):
         """Implement `RecordsLosses`."""
         with self._session() as conn:
             if has_trigger:
-                return {TRIGGER_REPAIRED: None} if self._state.has(conn, CAUSE_KEY) else {}
+                if not self._state.all_values(conn, CAUSE_KEY):
+                    return {}
+                times = self._state.all_values(conn, TRIGGER_REPAIRED)  # none before 1.0.0
+                return {TRIGGER_REPAIRED: max(map(int, times), default=None)}
             keys = STATEMENT_KEY, RENAMED_KEY, UNDONE_KEY, UNREAD_KEY
             found = {key: self._state.get(conn, key) for key in keys}
         return {key: int(at_ms) for key, at_ms in found.items() if at_ms}

@@ -4,11 +4,19 @@ MySQL and SQLite databases have a random identifier in `bridge_state`. An interr
 new suffix, so that relays of every version stop until an operator has re-anchored their cursors.
 """
 
+import time
 from collections.abc import Mapping
 
 from bridge.errors import OperatorError
+from bridge.journals.ports.losses import TRIGGER_REPAIRED
 
-__all__ = ["CAUSE_KEY", "RESTORE_TRIGGER", "interrupted_state", "require_uninterrupted"]
+__all__ = [
+    "CAUSE_KEY",
+    "RESTORE_TRIGGER",
+    "interrupted_state",
+    "repair_record",
+    "require_uninterrupted",
+]
 
 CAUSE_KEY = "interrupted"
 """Key in `bridge_state` of the cause of the last interruption."""
@@ -21,7 +29,12 @@ RESTORE_TRIGGER = (
 
 def interrupted_state(system: str, cause: str, token: str) -> dict[str, str]:
     """Return the values for `bridge_state` that record an interruption."""
-    return {"system": f"{_database(system)}.{token[:8]}", CAUSE_KEY: cause}
+    return {"system": f"{_database(system)}.{token[:8]}", **repair_record(cause)}
+
+
+def repair_record(cause: str) -> dict[str, str]:
+    """Return the values that report a repair. The time tells it from an acknowledged one."""
+    return {CAUSE_KEY: cause, TRIGGER_REPAIRED: str(time.time_ns() // 1_000_000)}
 
 
 def require_uninterrupted(table: str, system: str, state: Mapping[str, str]) -> None:

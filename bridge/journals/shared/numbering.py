@@ -9,9 +9,11 @@ import json
 from dataclasses import asdict, dataclass
 from typing import Final, Self
 
+from bridge.core.model.losses import LossCause
 from bridge.errors import SetupError
 from bridge.layouts import Layout
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = [
     "NUMBERING_KEY",
@@ -101,4 +103,4 @@ def digested_columns(layout: Layout) -> str:
 
 def warn_of_older_rows(display_name: str) -> None:
     """Log that a new cursor cannot start at the first row, although it should."""
-    _log.warning("older_rows_left_out", table=display_name)
+    report_loss(_log.warning, LossCause.OLDER_ROWS, table=display_name)

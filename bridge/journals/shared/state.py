@@ -55,9 +55,9 @@ class SqlState(StateTable[Conn]):
         found = self._rows(conn, "get", key=key)
         return str(found[0][0]) if found else None
 
-    def has(self, conn: Conn, key: str) -> bool:
-        """Return whether any relay or table has a value for this key."""
-        return bool(self._rows(conn, "all_values", key=key))
+    def all_values(self, conn: Conn, key: str) -> list[str]:
+        """Return the values that all relays and tables have for this key."""
+        return [value for (value,) in self._rows(conn, "all_values", key=key)]
 
     def put(self, conn: Conn, key: str, value: str) -> None:
         self._rows(conn, "write", key=key, value=value)
@@ -69,8 +69,7 @@ class SqlState(StateTable[Conn]):
 
     def all_checkpoints(self, conn: Conn) -> list[PurgeCheckpoint]:
         """Return the checkpoints of all relays that read this outbox."""
-        found = self._rows(conn, "all_values", key=CHECKPOINT_KEY)
-        return [PurgeCheckpoint.parse(stored) for (stored,) in found]
+        return list(map(PurgeCheckpoint.parse, self.all_values(conn, CHECKPOINT_KEY)))
 
     def advance(self, conn: Conn, before: PurgeCheckpoint, after: PurgeCheckpoint) -> None:
         """Compare and set the checkpoint."""

@@ -9,6 +9,7 @@ from typing import Any
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.discovery_stats import FoundBy
+from bridge.core.model.losses import LossCause
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.core.model.rows import JournalRow, Page
@@ -34,6 +35,7 @@ from bridge.journals.ports.heads import HeadsView
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.watermark.store import ChangeFeed, StoreWithFeed, UnorderedStore
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = ["WatermarkJournal"]
 
@@ -204,7 +206,9 @@ class Alarms:
         for row, find in zip(page.rows, window.finds, strict=True):
             if find.given_up:
                 first, last = row.sequence_nr - find.given_up, row.sequence_nr - 1
-                _log.error("events_given_up", persistence_id=row[0], first=first, last=last)
+                report_loss(
+                    _log.error, LossCause.EXPIRED, persistence_id=row[0], first=first, last=last
+                )
             if find.ahead_ms:
                 self._warn("clock_ahead", now_ms, persistence_id=row[0], ahead_ms=find.ahead_ms)
         usual = FoundBy.FEED if before.feed else FoundBy.INDEX if indexed else FoundBy.SWEEP

@@ -1,41 +1,76 @@
-"""Collect every record that events were given up, so that no comparison claims agreement."""
+"""Collect the open reports of lost events, for the metric, `status`, `verify` and `reanchor`."""
 
+from collections.abc import Iterable
 from contextlib import closing
 from datetime import UTC, datetime
 
-from bridge.envelope.given_up import LossCause, Losses, noted_losses
+from bridge.config import Journal
+from bridge.core.model.losses import LossCause, Losses
+from bridge.envelope.given_up import is_acknowledged, noted_losses
+from bridge.envelope.lost_events import LostEvents
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.losses import RecordsLosses
 from bridge.ops.context import JournalContext
 
-__all__ = ["describe_losses", "known_losses"]
+__all__ = [
+    "describe_loss",
+    "describe_losses",
+    "known_losses",
+    "loss_hint",
+    "losses_in_database",
+    "losses_json",
+    "open_losses",
+]
 
 
 def known_losses(context: JournalContext, ledger: ParkedLedger) -> Losses:
-    """Return the losses that the parked topic and the database record.
-
-    Raises:
-        BridgeError: the database cannot be read.
-    """
-    found: dict[LossCause, int | None] = {**noted_losses(ledger.notes)}
-    if ledger.discarded:
-        found[LossCause.DISCARDED] = max(one.requested_at_ms for one in ledger.discarded.values())
-    settings = context.journal
-    reads_log = settings.capabilities.reads_log
-    if not reads_log and settings.install not in ("outbox", "columns"):
-        return found
+    """Return `open_losses`, with a connection of its own; raises `BridgeError`."""
+    if not context.journal.capabilities.has_commit_order:
+        return open_losses(ledger, {})
     with closing(context.open_health()) as health:
-        if not isinstance(health, RecordsLosses):
-            return found
-        recorded = health.recorded_losses(has_trigger=not reads_log)
-    return found | {cause: recorded[cause.key] for cause in LossCause if cause.key in recorded}
+        return open_losses(ledger, losses_in_database(context.journal, health))
+
+
+def losses_in_database(journal: Journal, health: JournalHealth) -> Losses:
+    """Return the losses that `bridge_state` records; raises `BridgeError`."""
+    has_trigger = not journal.capabilities.reads_log
+    if has_trigger and journal.install not in ("outbox", "columns"):
+        return {}
+    if not isinstance(health, RecordsLosses):
+        return {}
+    recorded = health.recorded_losses(has_trigger=has_trigger)
+    return {cause: recorded[cause.key] for cause in LossCause if cause.key in recorded}
+
+
+def open_losses(ledger: ParkedLedger, in_database: Losses) -> Losses:
+    """Return the reported losses that no operator has acknowledged since."""
+    reports = [*noted_losses(ledger.notes).items(), *in_database.items()]
+    reports += [(LossCause.DISCARDED, one.requested_at_ms) for one in ledger.discarded.values()]
+    if lost := LostEvents.from_notes(ledger.notes):
+        reports.append((LossCause.DATABASE, lost.at_ms))
+    latest = dict(sorted(reports, key=lambda report: report[1] or 0))
+    return {c: at_ms for c, at_ms in latest.items() if not is_acknowledged(c, at_ms, ledger.notes)}
+
+
+def loss_hint(journal: str, causes: Iterable[LossCause]) -> str:
+    """Return what an operator does about these reports."""
+    command = " ".join(["bridge acknowledge --journal", journal, *(one.key for one in causes)])
+    return f"follow the runbook of BridgeLossReported, then run `{command}`"
+
+
+def losses_json(losses: Losses) -> dict[str, int | None]:
+    """Return the time of each cause's latest report, by its key."""
+    return {cause.key: at_ms for cause, at_ms in losses.items()}
+
+
+def describe_loss(cause: LossCause, at_ms: int | None) -> str:
+    """Return a phrase that names the events, with the time of the latest report."""
+    if at_ms is None:
+        return cause.meaning
+    return f"{cause.meaning} ({datetime.fromtimestamp(at_ms / 1000, UTC):%Y-%m-%d %H:%M} UTC)"
 
 
 def describe_losses(losses: Losses) -> list[str]:
     """Return a phrase for each cause, which can follow "not compared"."""
-    return [
-        cause.meaning
-        if at_ms is None
-        else f"{cause.meaning} ({datetime.fromtimestamp(at_ms / 1000, UTC):%Y-%m-%d %H:%M} UTC)"
-        for cause, at_ms in losses.items()
-    ]
+    return [describe_loss(*one) for one in losses.items()]

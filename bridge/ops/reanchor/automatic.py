@@ -7,6 +7,7 @@ from itertools import groupby
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.lost_events import LostEvent, LostEvents
 from bridge.envelope.parked_codec import ParkedLedger
@@ -16,6 +17,7 @@ from bridge.journals.shared.witness import FlushedError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, read_parked
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.pause import relays_paused
@@ -127,7 +129,7 @@ class _UnattendedReanchorer(Reanchorer):
         lost = LostEvents.of(self._newly_lost(ledger), time.time_ns() // 1_000_000)
         # An interrupted run has noted its whole loss, and may since have marked a part as known.
         if lost.count and not any(cursor.resharding for cursor in self._cursors):
-            _log.error("events_lost", **lost.as_json())
+            report_loss(_log.error, LossCause.DATABASE, **lost.as_json())
             self._loss = lost.notes()
 
     def _newly_lost(self, ledger: ParkedLedger) -> Iterator[LostEvent]:

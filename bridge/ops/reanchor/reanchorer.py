@@ -8,9 +8,10 @@ from typing import TextIO
 
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
+from bridge.core.model.losses import LossCause
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
-from bridge.envelope.given_up import LossCause, given_up_note
+from bridge.envelope.given_up import given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError

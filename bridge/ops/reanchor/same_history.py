@@ -11,10 +11,10 @@ from functools import partial
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import EncodedRowKey, persistence_id_text
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.digest import RowDigests
-from bridge.envelope.given_up import LossCause
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import ErrorCode, OperatorError

@@ -4,15 +4,17 @@ The lag is counted in the journal, so a relay that is alive but stuck shows up.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge.config import Config
 from bridge.core.clean_up import CleanUpReport
 from bridge.core.gaps import MAX_MISSING
 from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.model.losses import Losses
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.lost_events import LostEvents
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, OperatorError
 from bridge.journals.ports.health import (
@@ -32,6 +34,7 @@ from bridge.kafka.factory import (
     relay_group,
 )
 from bridge.kafka.state.cursors import CommittedCursor
+from bridge.ops.audit.losses import losses_in_database, open_losses
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.show import (
     backfills_by_id,
@@ -85,6 +88,7 @@ class JournalStatus:
         failure: the error that interrupted the queries of the journal.
         backfills_by_id: ``columns.id`` orders the backfill.
         clean_up: its latest report; None without ``delete_after_ms``.
+        losses: the reports of lost events that are not acknowledged.
     """
 
     journal: str
@@ -110,6 +114,7 @@ class JournalStatus:
     failure: BridgeError | None = None
     backfills_by_id: bool = False
     clean_up: CleanUpReport | None = None
+    losses: Losses = field(default_factory=dict)
 
     @property
     def exit_code(self) -> int:
@@ -170,7 +175,7 @@ class _Collector:
         settings = self._context.journal
         cursors = self._cursors()
         found = slowest_cursor(cursors)
-        parked, lost_events = self._parked()
+        ledger, lost_events = self._parked()
         seen = _PartialResults()
         failure = None
         health = open_journal_health(self._context)
@@ -199,13 +204,14 @@ class _Collector:
             kept_log=seen.kept_log,
             standby_slots=seen.standby_slots,
             discovery=discovery,
-            parked=parked,
+            parked=summary_of(ledger) if ledger else None,
             lost_events=lost_events,
             pause=next(iter(pause_store(self._context.config, self._context.name).active()), None),
             problems=tuple(self._problems),
             failure=failure,
             backfills_by_id=backfills_by_id(settings),
             clean_up=seen.clean_up,
+            losses=open_losses(ledger, seen.losses) if ledger else {},
         )
 
     def _cursors(self) -> list[CommittedCursor]:
@@ -220,10 +226,10 @@ class _Collector:
             self._problems += _changed_topics(slow.cursor, self._context.topics)
         return found
 
-    def _parked(self) -> tuple[ParkedSummary | None, LostEvents | None]:
+    def _parked(self) -> tuple[ParkedLedger | None, LostEvents | None]:
         try:
             ledger = self._context.ledger()
-            return summary_of(ledger), LostEvents.from_notes(ledger.notes)
+            return ledger, LostEvents.from_notes(ledger.notes)
         except OperatorError as e:
             self._problems.append(e.what)
             return None, None
@@ -254,6 +260,7 @@ class _Collector:
         seen.standby_slots = health.standby_slots()
         seen.blockers = health.blockers()
         seen.outbox = health.outbox(LAG_LIMIT)
+        seen.losses = losses_in_database(self._context.journal, health)
         seen.clean_up = clean_up_report(self._context)
         seen.bypassed, seen.unmatched = unseen = unseen_rows(self._context)
         if seen.bypassed and (finding := bypassed_finding(self._context.name, unseen)):
@@ -276,6 +283,7 @@ class _PartialResults:
     kept_log: RetainedLog | None = None
     standby_slots: Sequence[StandbySlot] = ()
     clean_up: CleanUpReport | None = None
+    losses: Losses = field(default_factory=dict)
 
 
 def _too_many_missing(journal: str, position: Position) -> Iterator[str]:

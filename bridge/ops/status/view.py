@@ -8,6 +8,7 @@ from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
 from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
+from bridge.ops.audit.losses import describe_loss, loss_hint, losses_json
 from bridge.ops.cursors.show import cursor_json, cursor_lines, position_text
 from bridge.ops.dlq.listing import ParkedSummary
 from bridge.ops.status.bypassed import BYPASSED_LIMIT
@@ -56,6 +57,7 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
         "discovery": discovery_json(status.discovery) if status.discovery else None,
         "parked": _parked_json(status.parked, now_ms) if status.parked else None,
         "lost_events": status.lost_events.as_json() if status.lost_events else None,
+        "losses": losses_json(status.losses),
         "clean_up": asdict(status.clean_up) if status.clean_up else None,
         "problems": list(status.problems),
         "failure": {"what": failure.what, "hint": failure.hint} if failure else None,
@@ -102,6 +104,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
     if status.parked is not None:
         yield "parked", _parked_text(status.parked, now_ms)
     yield from _lost_lines(status.lost_events, now_ms)
+    yield from _loss_lines(status)
     for problem in status.problems:
         yield "PROBLEM", problem
     if status.failure is not None:
@@ -147,6 +150,11 @@ def _lost_lines(lost: LostEvents | None, now_ms: int) -> Iterator[tuple[str, str
     more = "; --json lists more" if lost.count > _SHOWN_LOST else ""
     since = age((now_ms - lost.at_ms) / 1000)
     yield "LOST", f"{lost.count} published events, found {since} ago: {shown}{more}"
+
+
+def _loss_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
+    for cause, at_ms in status.losses.items():
+        yield "LOSS", f"{describe_loss(cause, at_ms)} → {loss_hint(status.journal, [cause])}"
 
 
 def _missing_json(position: GapsPosition) -> dict[str, Any]:

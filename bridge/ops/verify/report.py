@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass
 from enum import Enum
 from typing import Any, Literal
 
-from bridge.envelope.given_up import Losses
+from bridge.core.model.losses import Losses
 
 __all__ = ["EXAMPLES", "NOT_COMPARED", "Example", "FindingKind", "Report", "ReportedFindings"]
 

@@ -6,7 +6,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 
-from bridge.ops.audit.losses import describe_losses
+from bridge.ops.audit.losses import describe_losses, loss_hint
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.watch import Round
 
@@ -53,6 +53,8 @@ def report_text(report: Report) -> str:
             lines += [f"  {example}" for example in shown]
             if kind.is_difference:
                 lines.append(f"  → {_ADVICE[kind.key]}")
+    if report.losses:
+        lines += ["", "a loss was reported:", f"  → {loss_hint(report.journal, report.losses)}"]
     return "\n".join([*lines, "", _verdict(report)])
 
 

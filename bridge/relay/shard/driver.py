@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from bridge.core.model.positions import BackfillPosition, BinlogPosition, WatermarkPosition
+from bridge.core.model.losses import LossCause
+from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.core.model.rows import RowKey
 from bridge.core.relay.accumulator import ParkingCounts
-from bridge.core.relay.batching import Batch, BatchStep
 from bridge.core.relay.effects import (
     Attached,
     AttachJournal,
@@ -29,12 +29,12 @@ from bridge.core.relay.effects import (
     WaitUntil,
 )
 from bridge.core.relay.machine import Phase, RelayMachine
-from bridge.envelope.given_up import LossCause
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.journals.shared.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
+from bridge.logs.losses import recording_losses, report_loss
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport
 from bridge.relay.shard.publisher import ShardPublisher
@@ -139,6 +139,10 @@ class RelayDriver:
         Raises:
             BridgeError: the shard cannot continue.
         """
+        with recording_losses(self._note_loss):
+            self._run()
+
+    def _run(self) -> None:
         self._thread = thread = ReaderThread(
             self._runtime, self._reader.perform, self._deliver, self._reader.interrupt
         )
@@ -156,6 +160,7 @@ class RelayDriver:
         while True:
             self._take_outcomes(wait_ms=0)
             self._turn_ms = self._clock_ms()
+            self._machine.must_commit = self._publisher.losses.are_pending
             if self._stopping:
                 self._machine.stop(self._turn_ms)
             if self._reader_waits and not self._machine.log_wait_ms(self._turn_ms):
@@ -166,7 +171,6 @@ class RelayDriver:
                 case Stop():
                     if effect.error is not None:
                         raise effect.error
-                    self._commit_notes()
                     return
                 case WaitUntil():
                     self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is not a stall
@@ -177,19 +181,6 @@ class RelayDriver:
                     began_ms = self._clock_ms()
                     outcome = self._publisher.perform(effect, partial(self._prefetch, thread))
                     self._receive(effect, outcome, self._clock_ms() - began_ms)
-
-    def _commit_notes(self) -> None:
-        """Commit the notes of last pages that had nothing to publish, if the run has caught up.
-
-        The cursor stays before those pages, so after a failure the next run notes them again.
-        """
-        if self._stopping or not self._publisher.losses.are_pending:
-            return
-        if (cursor := self._machine.cursor) is not None:
-            effect: Publish[OutboundRecord]
-            effect = Publish(Batch((BatchStep(None, cursor.position, None),)), cursor)
-            if isinstance(outcome := self._publisher.perform(effect, lambda: None), Failed):
-                self._log_failure(effect, outcome)
 
     def _prefetch(self, thread: _ReaderThread) -> None:
         self._take_outcomes(wait_ms=0)
@@ -327,24 +318,21 @@ class RelayDriver:
             self._reported = (dropped, late)
 
     def _report_left_out(self, page: PageRead[OutboundRecord]) -> None:
-        """Report before the cursor passes the rows: a crash may repeat a report, but lose none."""
-        note = partial(self._publisher.losses.add, at_ms=page.read_at_ms)
         if page.missing:
-            note(LossCause.BACKFILL)
-            self._log.error("backfill_rows_missing", rows=page.missing)
+            report_loss(self._log.error, LossCause.BACKFILL, rows=page.missing)
             self._observer.rows_missing(self._shard, page.missing)
         if keys := [*page.repeated, *self._machine.accumulator.take_repeated()]:
-            self._log.warning("keys_repeated", rows=len(keys), first=_first_keys(keys))
-            cursor = self._machine.cursor
-            if not (cursor and cursor.resharding):  # a re-anchor reads parked rows again
-                note(LossCause.REPEATED_KEY)
+            report_loss(self._log.warning, LossCause.REPEATED_KEY, **_key_fields(keys))
         if skipped := page.without_topic:
-            self._log.warning("rows_without_topic", rows=len(skipped), first=_first_keys(skipped))
+            report_loss(self._log.warning, LossCause.NO_TOPIC, **_key_fields(skipped))
             self._observer.rows_without_topic(self._shard, len(skipped))
-            note(LossCause.NO_TOPIC)
-        window = page.window
-        if isinstance(window, WatermarkPosition) and any(one.given_up for one in window.finds):
-            note(LossCause.EXPIRED)
+
+    def _note_loss(self, cause: LossCause) -> None:
+        """Queue the note of a loss that any of the shard's threads reports."""
+        cursor = self._machine.cursor
+        if cause is LossCause.REPEATED_KEY and cursor and cursor.resharding:
+            return  # a re-anchor reads parked rows again
+        self._publisher.losses.add(cause, self._runtime.wall_ms())
 
     def _report_stall(self) -> None:
         stalled = self._machine.stats.stalled
@@ -381,5 +369,6 @@ def _is_unbounded(effect: ReaderEffect) -> bool:
     return isinstance(effect, AttachJournal)
 
 
-def _first_keys(keys: Sequence[RowKey]) -> list[str]:
-    return [f"{shortened(pid)}/{number}" for pid, number in keys[:_LOGGED_KEYS]]
+def _key_fields(keys: Sequence[RowKey]) -> dict[str, object]:
+    first = [f"{shortened(pid)}/{number}" for pid, number in keys[:_LOGGED_KEYS]]
+    return {"rows": len(keys), "first": first}

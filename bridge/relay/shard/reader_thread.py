@@ -1,6 +1,8 @@
 """The reader thread: performs one effect at a time, and stops within a time limit."""
 
 from collections.abc import Callable
+from contextvars import copy_context
+from functools import partial
 from typing import Generic, TypeVar
 
 from bridge.relay.shard.runtime import Inbox, Runtime
@@ -43,7 +45,8 @@ class ReaderThread(Generic[E, O]):
         self._interrupt = interrupt
         self._effects: Inbox[tuple[E] | tuple[()]] = runtime.inbox()
         self._ending = False
-        self._task = runtime.spawn("bridge-journal", self._run)
+        # The context has the shard's recorder for `report_loss`.
+        self._task = runtime.spawn("bridge-journal", partial(copy_context().run, self._run))
 
     def submit(self, effect: E) -> None:
         """Queue an effect."""

@@ -24,6 +24,30 @@ groups:
           description: Events stay in the journal and are not published. None is lost.
           runbook: docs/operations/runbooks.md#bridgenoleader
 
+      - alert: BridgeNotPublishing
+        # Its labels stay the same while relays fail, restart or are gone, so nothing resets `for`.
+        expr: |
+          max by (job, journal) (max_over_time(bridge_publishing{job="journal-bridge"}[1d]))
+          unless
+          min by (job, journal) (max by (job, journal, shard) (bridge_publishing{job="journal-bridge"})) == 1
+          unless on (job, journal) bridge_pause_alert_timestamp_seconds{job="journal-bridge"}
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: No relay publishes journal {{ $labels.journal }}, or one of its shards.
+          description: Events wait in the database. The relays' /readyz names the cause.
+          runbook: docs/operations/runbooks.md#bridgenotpublishing
+
+      - alert: BridgeLossReported
+        expr: max by (job, journal, cause) (bridge_loss_reported{job="journal-bridge"}) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: Journal {{ $labels.journal }} may have lost events ({{ $labels.cause }}).
+          description: The runbook has the steps for each cause, and says how to end this alert.
+          runbook: docs/operations/runbooks.md#bridgelossreported
+
       - alert: BridgeLagGrowing
         # The lag in rows stops at a limit, so its age tells whether it grows.
         expr: |
@@ -69,6 +93,7 @@ groups:
           max by (job, journal) (bridge_lost_events{job="journal-bridge"})
           and
           max by (job, journal) (bridge_lost_events_timestamp_seconds{job="journal-bridge"}) > time() - 86400
+          unless on (job, journal) bridge_loss_reported{job="journal-bridge", cause="events_lost"} == 0
         labels:
           severity: critical
         annotations:

@@ -29,7 +29,7 @@ def test_keys_of_the_json_are_stable(shop: Shop) -> None:
     assert set(found) == {
         "journal", "database", "layout", "ordering", "cursor", "shards", "relays", "lag",
         "missing", "blockers", "identity_ok", "bypassed", "outbox", "parked", "kept_log",
-        "discovery", "pause", "lost_events", "switchover", "unmatched_rows",
+        "discovery", "pause", "lost_events", "losses", "switchover", "unmatched_rows",
         "clean_up", "problems", "failure",
     }  # fmt: skip
     assert set(found["cursor"]) == {

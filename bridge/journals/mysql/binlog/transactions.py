@@ -16,6 +16,7 @@ from typing import Any, Protocol
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.losses import LossCause
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition
 from bridge.core.model.rows import JournalRow
@@ -35,6 +36,7 @@ from bridge.journals.shared.page_builder import MANY_ROWS, Content, take_columns
 from bridge.journals.shared.raw_row import PAYLOAD, SIZE, RawRow
 from bridge.journals.shared.row_mapper import RowMaker
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 from bridge.logs.repeats import LogRateLimiter
 
 __all__ = ["Log", "Step", "Transactions"]
@@ -292,8 +294,12 @@ class Transactions:
                 self._skipped.skip(error, after)
             elif self._log_limiter.due(effect.how):
                 self.may_have_missed = True
-                _log.warning(
-                    "events_possibly_missed", what=error.what, gtids=str(after), hint=_VERIFY
+                report_loss(
+                    _log.warning,
+                    LossCause.STATEMENT,
+                    what=error.what,
+                    gtids=str(after),
+                    hint=_VERIFY,
                 )
 
     def _drops_follow(self, after: GtidState) -> bool:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from bridge.core.model.losses import LossCause
 from bridge.errors import SetupError, shortened
 from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
@@ -19,6 +20,7 @@ from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
 from bridge.journals.shared.repeated_rows import UNCHECKED_KEY
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = [
     "KEYED",
@@ -85,7 +87,7 @@ def warn_of_lost_rows(session: MysqlSession, table: MysqlTable) -> None:
     if not table.is_unnumbered or not session.value(load("state", "was_purged")):
         return
     if not all_have_keys(session, table, read_state(session, "", table.table)):
-        _log.warning("purged_rows_left_out", table=table.table)
+        report_loss(_log.warning, LossCause.PURGED_ROWS, table=table.table)
 
 
 def all_have_keys(session: MysqlSession, table: MysqlTable, state: Mapping[str, str]) -> bool:

@@ -6,6 +6,7 @@ from functools import partial
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
+from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import JournalRow
 from bridge.errors import shortened
 from bridge.journals.ports.journal import PageLimits
@@ -13,6 +14,7 @@ from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.raw_row import SIZE, TEXTS, RawRow, key_of
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = ["fetch_all", "read_rows", "take_rows"]
 
@@ -55,5 +57,5 @@ def _content(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> C
         if found := fetch_all(conn, query, 1):
             return Content(*found[0])
     pid, number = key_of(raw)
-    _log.warning("event_deleted_while_read", persistence_id=shortened(pid), seq=number)
+    report_loss(_log.warning, LossCause.DELETED, persistence_id=shortened(pid), seq=number)
     return None

@@ -13,6 +13,7 @@ from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.losses import LossCause
 from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
 from bridge.core.model.positions import BackfillPosition, Position, WindowPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
@@ -39,6 +40,7 @@ from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.numbering import other_start, warn_of_older_rows
 from bridge.journals.shared.witness import REANCHOR
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = ["PostgresJournal"]
 
@@ -146,7 +148,7 @@ class PostgresJournal(PollingReader):
         if PostgresState(("", self._table.table), self._table).get(conn, "floor") is not None:
             warn_of_older_rows(self.display_name)  # `bridge init` ran with `start: now`
         elif rows := rows_without_number(conn, self._table):
-            _log.warning("purged_rows_left_out", table=self.display_name, rows=rows)
+            report_loss(_log.warning, LossCause.PURGED_ROWS, table=self.display_name, rows=rows)
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":

@@ -36,7 +36,7 @@ from bridge.journals.postgres.setup.required_columns import has_formatted_header
 from bridge.journals.postgres.setup.trials import check_trigger_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
-from bridge.journals.shared.interruptions import CAUSE_KEY
+from bridge.journals.shared.interruptions import repair_record
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events, missed_rows
 from bridge.layouts import FixedTags, reference
@@ -108,8 +108,8 @@ def install(
     found = _precheck(conn, table, start)
     steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
     if any(_missed_rows(table, found.damage)):  # first, because the repair removes the evidence
-        cause = "`bridge init` has repaired the trigger"
-        PostgresState(("", table.table), table).put(conn, CAUSE_KEY, cause)
+        for key, value in repair_record("`bridge init` has repaired the trigger").items():
+            PostgresState(("", table.table), table).put(conn, key, value)
     _execute(conn, table, steps, LockRetry(pause, limit_s))
     for risk in _rows_of_unknown_age(conn, table, found.damage):
         _log.warning("install_warning", what=risk.what, hint=risk.hint)

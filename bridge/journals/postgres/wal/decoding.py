@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from psycopg import Connection, sql
 
 from bridge.core.model.limits import EventLimits, stand_in_id
+from bridge.core.model.losses import LossCause
 from bridge.errors import OperatorError
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import is_member_name, is_table_name
@@ -29,6 +30,7 @@ from bridge.journals.postgres.wal.withheld import TableLookup, placeholder, with
 from bridge.layouts import reference
 from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = ["Decoder", "Types", "WalRow", "WholeRow", "table_name"]
 
@@ -274,7 +276,7 @@ class Decoder:
         if content is None:
             return None
         if not is_transactional(row):
-            _log.warning("message_not_transactional", prefix=self._table.message_prefix)
+            report_loss(_log.warning, LossCause.MESSAGE, prefix=self._table.message_prefix)
             return None
         if len(content) > max_bytes:
             return WalRow(sort_key, _TEXT.types, [None], {MESSAGE: len(content)}, 0)

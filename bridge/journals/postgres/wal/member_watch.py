@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from psycopg import Connection
 
+from bridge.core.model.losses import LossCause
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.ports.losses import RENAMED_KEY, UNREAD_KEY
 from bridge.journals.postgres.db import catalog
@@ -20,6 +21,7 @@ from bridge.journals.postgres.setup.required_columns import wrong_columns
 from bridge.journals.postgres.wal.slot import WalNames, commit_state, read_state, write_state
 from bridge.journals.postgres.wal.undone_changes import report_undone_changes
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = ["MemberWatch", "accept_members", "check_members", "check_renamed", "warn_of_renamed"]
 
@@ -94,7 +96,9 @@ class MemberWatch:
         new = [one for one in unread if one.oid not in self._unread]
         for one in new:
             journal = self._table.display_name
-            _log.error("table_not_read", journal=journal, table=one.name, hint=unread[one])
+            report_loss(
+                _log.error, LossCause.UNREAD, journal=journal, table=one.name, hint=unread[one]
+            )
         self._unread = {one.oid for one in unread}
         return {UNREAD_KEY: _now_ms()} if new else {}
 
@@ -115,7 +119,7 @@ def accept_members(
 
 def warn_of_renamed(table: JournalTable, name: str) -> None:
     """Log that a member's earlier rows are not published."""
-    _log.error("table_joined_late", journal=table.display_name, table=name)
+    report_loss(_log.error, LossCause.RENAMED, journal=table.display_name, table=name)
 
 
 def check_members(conn: Connection[Any], table: JournalTable) -> Iterator[Finding]:

@@ -11,10 +11,12 @@ from typing import Any, NamedTuple
 
 from psycopg import Connection, sql
 
+from bridge.core.model.losses import LossCause
 from bridge.journals.ports.losses import UNDONE_KEY
 from bridge.journals.postgres.db.table_set import Member, members_of
 from bridge.journals.postgres.wal.slot import WalNames, commit_state, read_state
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 
 __all__ = ["VERSIONS_KEY", "report_undone_changes", "versions_entry"]
 
@@ -68,7 +70,7 @@ def report_undone_changes(
         for table in found.rewritten:
             _log.warning("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
         for table, hint in found.undone:
-            _log.error("table_change_undone", journal=journal, table=table, hint=hint)
+            report_loss(_log.error, LossCause.UNDONE, journal=journal, table=table, hint=hint)
             state[UNDONE_KEY] = str(time.time_ns() // 1_000_000)
     if found.versions != known or not text:
         commit_state(conn, names, state)

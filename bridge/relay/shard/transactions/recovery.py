@@ -12,6 +12,7 @@ from functools import partial
 
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.losses import LossCause
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.core.relay.manifest import Manifest, ManifestEntry, ManifestTracker
@@ -28,6 +29,7 @@ from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
 from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.transactions.lost_records import LostRecordFinder, LostRecords
@@ -326,8 +328,9 @@ class TransactionRecovery:
         for (topic, partition), entry in absent.items():
             is_committed = (last.manifest or {}).get((topic, partition)) == entry
             if is_committed and not self.scope.is_compacted(topic):
-                _log.error(
-                    "records_missing", topic=topic, partition=partition, offset=entry.offset,
+                report_loss(
+                    _log.error, LossCause.BROKER,
+                    topic=topic, partition=partition, offset=entry.offset,
                     hint="`bridge verify` lists the events; `bridge cursors reanchor` adds them",
                 )  # fmt: skip
 

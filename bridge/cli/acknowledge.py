@@ -1,0 +1,41 @@
+"""``bridge acknowledge``."""
+
+import click
+
+from bridge.cli.options import journal_option
+from bridge.cli.pause import paused_for_command
+from bridge.cli.state import CliState, pass_state
+from bridge.core.model.losses import LossCause
+
+__all__ = ["acknowledge"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
+_CAUSES = click.Choice(sorted(cause.key for cause in LossCause))
+
+
+@click.command()
+@click.argument("causes", nargs=-1, type=_CAUSES, metavar="[CAUSE]...")
+@journal_option
+@pass_state
+def acknowledge(state: CliState, causes: tuple[str, ...], journal: str | None) -> None:
+    """Close the reports of lost events that `bridge status` shows.
+
+    Closes all of them, unless causes are named. The alert ends, and `bridge verify` can agree
+    again. It publishes no event. The relays pause for a few seconds.
+    """
+    from bridge.ops.acknowledge import acknowledge_losses
+    from bridge.ops.audit.losses import describe_loss, known_losses
+    from bridge.ops.context import JournalContext
+
+    name = state.journal(journal)
+    context = JournalContext(state.config, name)
+    reported = known_losses(context, context.ledger())
+    losses = {one: at_ms for one, at_ms in reported.items() if not causes or one.key in causes}
+    if not losses:
+        click.echo(f"journal {name}: nothing to acknowledge")
+        return
+    with paused_for_command(state, name):
+        acknowledge_losses(context, losses)
+    for cause, at_ms in losses.items():
+        click.echo(f"journal {name}: acknowledged {cause.key}: {describe_loss(cause, at_ms)}")
