@@ -213,6 +213,12 @@ class Layout:
         return tuple(dict.fromkeys(name for name in columns if name not in computed))
 
     @property
+    def addable(self) -> set[str]:
+        """The columns that an event can do without: they are NULL in rows that predate them."""
+        optional = (self.metadata, self.event_type, self.id, *self.headers)
+        return set() if self.is_own else set(filter(None, optional))
+
+    @property
     def stored_names(self) -> tuple[str, ...]:
         """The `names`, and the column that only readers of the table itself need."""
         return tuple(dict.fromkeys((*self.names, *([self.sent.column] if self.sent else ()))))

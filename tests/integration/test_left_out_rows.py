@@ -105,7 +105,8 @@ def test_a_replay_maps_deleted_rows_of_a_binary_log_by_the_corrected_columns(sta
     assert stage.values() == {}
     stage.sql("DELETE FROM outbox")
     corrected = {"payload": "body", "event_id": "id", "headers": ["tries"], "timestamp": "at"}
-    stage.configure(columns=corrected)
+    stage.sql("ALTER TABLE outbox ADD added_since text")
+    stage.configure(columns=corrected | {"metadata": "added_since"})
     stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")
     stage.drain()
     assert stage.values() == {"a": ["ä1", "ä2"]}

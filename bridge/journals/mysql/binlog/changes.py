@@ -12,6 +12,7 @@ from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowDecoder,
 from bridge.journals.mysql.binlog.side_effects import SideEffect
 from bridge.journals.mysql.binlog.statements import (
     CUT_OFF,
+    exchanged_rows,
     may_drop_triggers,
     renamed_columns,
     rollback_target,
@@ -111,7 +112,7 @@ class EndEntry:
         completes: the XA id of the earlier rows that `committed` refers to.
         renamed: the new names of the journal's columns, by their old names.
         drops_triggers: see `may_drop_triggers`.
-        unreadable: why the journal may have got rows that the log does not show.
+        unreadable, effect: why the journal may have got rows that the log does not show.
     """
 
     committed: bool
@@ -120,6 +121,7 @@ class EndEntry:
     renamed: Mapping[str, str] | None = None
     unreadable: UnreadableError | None = None
     drops_triggers: bool = False
+    effect: SideEffect | None = None
 
 
 Entry = BeginEntry | InsertEntry | SavepointEntry | RollbackEntry | EndEntry
@@ -210,6 +212,10 @@ class Interpreter:
         if why := unlogged_change(text, schema, self._table):
             what = f"journal {self.display_name} {why}"
             return self._unreadable(what, "check that `table` names the journal, and")
+        if exchanged_rows(text, schema, self._table) and self._side_effect:
+            effect = self._side_effect(text, schema)
+            error = self._as_text("ALTER", effect.how) if effect else None
+            return EndEntry(True, unreadable=error, effect=effect)
         if self._standalone or text in {"COMMIT", "ROLLBACK"}:
             self._standalone = True
             renamed, drops = renamed_columns(text, schema, self._table), may_drop_triggers(text)

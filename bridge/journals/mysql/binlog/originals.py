@@ -14,7 +14,7 @@ from typing import Any
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow, Original, original_of
 from bridge.journals.mysql.binlog.evaluation import CommittedRow, RowEvaluator
-from bridge.journals.mysql.binlog.rows import RowImage, RowValues
+from bridge.journals.mysql.binlog.rows import RowImage, RowValues, absent_column
 from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.values import Value, skipper, value_reader
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
@@ -93,6 +93,10 @@ class BinlogOriginals:
             return copies
         with self._connect() as session:
             evaluator = RowEvaluator(session, self._table, self._limits)
+            now = columns(session, self._table.table)
+            for row in rows:
+                if row and all(column.name in now for column, _ in row):  # none was renamed
+                    row[:0] = [(absent_column(name), None) for name in self._table.layout.addable]
             pairs = zip(copies, rows, strict=True)
             return [self._event(evaluator, copy, row) if row else copy for copy, row in pairs]
 

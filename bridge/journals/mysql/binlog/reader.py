@@ -22,6 +22,7 @@ from bridge.journals.mysql.binlog.rows import RowDecoder, copied_columns
 from bridge.journals.mysql.binlog.side_effects import side_effect
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.mysql.binlog.transactions import Step, Transactions
+from bridge.journals.mysql.db.catalog import columns
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
@@ -90,6 +91,7 @@ class LogReader:
             GoneError: the log after the position is not available.
         """
         self._require_logged(position.taken)
+        self._transactions.published = position.taken
         passed = self._read_recent(position, position.taken.earlier(RECENT_TRANSACTIONS, began))
         if self._end != position:
             self._seek(position)
@@ -269,7 +271,10 @@ def open_log(
         )
     [(database, name)], is_mariadb = found, session.is_mariadb
     charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
-    decoder = RowDecoder(table.layout, table.table, limits.event, charsets, is_mariadb=is_mariadb)
+    names = partial(columns, session, table.table)
+    decoder = RowDecoder(
+        table.layout, table.table, limits.event, charsets, names, is_mariadb=is_mariadb
+    )
     log = _ServerLog(session, url, (database, name), decoder, silence or LogSilence(), table.table)
     skipped = skipped or SkippedEntries.stored(session, table)
     transactions = Transactions(log, table.row_maker, limits, skipped)

@@ -17,7 +17,7 @@ from bridge.core.model.limits import MAX_ID_BYTES, EventLimits, stand_in_id
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.compression import InflatedBody
 from bridge.journals.mysql.binlog.plain_values import Field, plain_fields, plain_values
-from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
+from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn, logged_columns
 from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent, Body, packed_integer
 from bridge.journals.shared.page_builder import Content
@@ -32,6 +32,7 @@ __all__ = [
     "RowImage",
     "RowValues",
     "UnreadableError",
+    "absent_column",
     "copied_columns",
 ]
 
@@ -90,12 +91,18 @@ def copied_columns(layout: Layout) -> tuple[str, ...] | None:
     return (*_KEY_AND_PAYLOAD, "timestamp") if layout == LAYOUTS["actor-ts"] else None
 
 
+def absent_column(name: str) -> LoggedColumn:
+    """Describe a column that was added after a row was logged."""
+    return LoggedColumn("", ColumnKind.STRING, 0, name=name, charset="utf8mb4")
+
+
 class RowDecoder:
     """Decodes the rows that were inserted into one table.
 
     Args:
         display_name: the journal's name in messages.
         charsets: of the server, by the id of a collation.
+        table_columns: queries the names that the table's columns have now.
 
     Attributes:
         later_renames: yields the new column names of each ALTER TABLE after the current event. It
@@ -108,6 +115,7 @@ class RowDecoder:
         display_name: str,
         limits: EventLimits,
         charsets: Mapping[int, str],
+        table_columns: Callable[[], Iterable[str]],
         *,
         is_mariadb: bool,
     ) -> None:
@@ -116,6 +124,8 @@ class RowDecoder:
         copied = copied_columns(layout)
         self._is_copied = copied is not None
         self._names = list(dict.fromkeys(name.lower() for name in copied or layout.names))
+        self._addable = {name.lower() for name in layout.addable}
+        self._table_columns = table_columns
         self._unread = _UNREAD if copied else len(self._names)
         self._columns: Sequence[LoggedColumn] = ()
         self._all_columns: Sequence[LoggedColumn] = ()
@@ -183,7 +193,8 @@ class RowDecoder:
             integers: Collection[int] = _NUMBERS
             if not self._is_copied:
                 self._all_columns = logged
-                self._columns = [logged[slots.index(at)] for at in range(self._unread)]
+                found = {column.name.lower(): column for column in logged}
+                self._columns = [found.get(name) or absent_column(name) for name in self._names]
                 integers = [at for at, one in enumerate(self._columns) if not one.has_length]
             self._fields = plain_fields(logged, slots, integers=integers, unread=self._unread)
             self._described = (description, present)
@@ -242,10 +253,13 @@ class RowDecoder:
 
     def _logged(self, columns: Sequence[LoggedColumn], present: int) -> list[LoggedColumn]:
         logged = [column for index, column in enumerate(columns) if present >> index & 1]
+        had = {column.name.lower() for column in columns}
         for name in self._names:
-            if all(column.name.lower() != name for column in columns):
-                raise ValueError(f"it has no column {name}")
-            if all(column.name.lower() != name for column in logged):
+            if name not in had:  # it was added later, unless another column was renamed to it
+                now = set(map(str.lower, self._table_columns()))
+                if name not in self._addable or not had | {name} <= now:
+                    raise ValueError(f"it has no column {name}")
+            elif all(column.name.lower() != name for column in logged):
                 raise ValueError(f"column {name} is not logged (binlog_row_image is not FULL)")
         return logged
 

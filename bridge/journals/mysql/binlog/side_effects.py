@@ -4,9 +4,11 @@ The log does not show what its triggers and stored functions did, so the catalog
 """
 
 import re
+from functools import partial
 from typing import NamedTuple
 
 from bridge.journals.mysql.binlog.statements import (
+    exchanged_rows,
     is_definition,
     is_delete,
     plain_target,
@@ -20,6 +22,7 @@ __all__ = ["SideEffect", "side_effect"]
 
 _GRANT = re.compile(r"(GRANT|REVOKE) ([^`]+?) ON (\S+) (?:TO|FROM) ")
 _SEES_TRIGGERS = {"TRIGGER", "ALL PRIVILEGES"}
+_NO_SUCH_PARTITION = (1735, 1747)
 _SYSTEM_DATABASE = "mysql"
 """The server refuses triggers on its tables, where managed services write their heartbeats."""
 
@@ -28,13 +31,16 @@ class SideEffect(NamedTuple):
     """How a statement may have inserted into the journal.
 
     Attributes:
-        stops: the relay must not pass it; otherwise it warns.
+        stops: the relay must not pass it; otherwise it reports a possible loss.
         if_dropped: it is harmless unless a later statement has dropped a trigger.
+        is_remote: it writes to another database, and nothing points to the journal. Tools such as
+            pt-table-checksum do that routinely, so it is only logged.
     """
 
     how: str
     stops: bool
     if_dropped: bool = False
+    is_remote: bool = False
 
 
 def side_effect(
@@ -50,6 +56,8 @@ def side_effect(
         journal: database and name, as the server stores them.
         schema: the database of the statement's session.
     """
+    if rows := exchanged_rows(statement, schema, journal):
+        return _exchange(session, rows)
     target, stops = target_of(statement, schema), writes(statement, schema, journal[0])
     if stops and target is not None and target[1].lower() == journal[1].lower():
         return SideEffect("it writes to the journal", stops)
@@ -58,14 +66,24 @@ def side_effect(
     bodies = _triggers(session, target, statement) if target else []
     if target and any(_names(body, journal, target[0]) for body in bodies):
         return SideEffect(f"a trigger of table {target[1]} names the journal", stops=True)
+    is_remote = target is not None and target[0] != journal[0] and not bodies
+    effect = partial(SideEffect, stops=stops, is_remote=is_remote)
     if target is None or plain_target(statement, schema) is None:
-        return SideEffect("it may call a stored function", stops)
+        return effect("it may call a stored function")
     if target[0] == _SYSTEM_DATABASE:
         return None
     name = target[1] if target[0] == journal[0] else ".".join(target)
     if how := f"table {name} has a trigger" if bodies else _hidden_triggers(session, target, name):
-        return SideEffect(how, stops)
-    return SideEffect(f"the triggers of {name} may have been dropped since", stops, if_dropped=True)
+        return effect(how)
+    return effect(f"the triggers of {name} may have been dropped since", if_dropped=True)
+
+
+def _exchange(session: MysqlSession, rows: str) -> SideEffect | None:
+    """Pass archiving, which leaves a partition empty, and may drop it afterwards."""
+    probe = f"SELECT EXISTS (SELECT 1 FROM {rows}) INTO @has_rows"
+    if session.refusal(probe, _NO_SUCH_PARTITION) or not session.value("SELECT @has_rows"):
+        return None
+    return SideEffect(f"{rows} may have got rows by an exchange", stops=False)
 
 
 def _hidden_triggers(session: MysqlSession, table: tuple[str, str], name: str) -> str | None:

@@ -3,8 +3,11 @@
 import re
 from collections.abc import Iterator
 
+from bridge.journals.mysql.db.table import quoted
+
 __all__ = [
     "CUT_OFF",
+    "exchanged_rows",
     "is_definition",
     "is_delete",
     "may_drop_triggers",
@@ -71,9 +74,8 @@ _NEW_NAME = re.compile(
     rf"\bRENAME\s+(?:TO\s+|AS\s+|=\s*)?(?!(?:COLUMN|INDEX|KEY)\b){_TABLE}", _FLAGS
 )
 _PARTNER = re.compile(rf"\b(?:WITH|TO)\s+TABLE\s+{_TABLE}", _FLAGS)
-_UNLOGGED = re.compile(
-    r"\b(?:EXCHANGE\s+PARTITION|IMPORT\s+TABLESPACE|CONVERT\s+(?:TABLE|PARTITION))\b", re.IGNORECASE
-)
+_EXCHANGE = re.compile(rf"\bEXCHANGE\s+PARTITION\s+({_NAME})", _FLAGS)
+_UNLOGGED = re.compile(r"\b(?:IMPORT\s+TABLESPACE|CONVERT\s+TABLE)\b", _FLAGS)
 
 
 def writes(statement: str, schema: str, database: str) -> bool:
@@ -171,6 +173,18 @@ def unlogged_change(statement: str, schema: str, table: tuple[str, str]) -> str 
     if altered and _UNLOGGED.search(altered[2]) and table in _named(altered, schema):
         return "got rows that are not in the binary log"
     return None
+
+
+def exchanged_rows(statement: str, schema: str, table: tuple[str, str]) -> str | None:
+    """Return SQL for the part of a table whose rows a statement exchanges, if there is one."""
+    altered = _ALTER.match(statement)
+    if not altered or table not in _named(altered, schema):
+        return None
+    name = quoted(table[1])
+    if _qualified(altered[1], schema) != table:
+        return name
+    partition = _EXCHANGE.search(altered[2])
+    return f"{name} PARTITION ({partition[1]})" if partition else None
 
 
 def _named(altered: re.Match[str], schema: str) -> set[tuple[str, str]]:

@@ -31,6 +31,7 @@ from bridge.journals.mysql.binlog.evaluation import CommittedRow
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
 from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.rows import SKIP_ENTRY, LoggedRow, RowValues, UnreadableError
+from bridge.journals.mysql.binlog.side_effects import SideEffect
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.shared.page_builder import MANY_ROWS, Content, take_columns, take_page
 from bridge.journals.shared.raw_row import PAYLOAD, SIZE, RawRow
@@ -54,8 +55,8 @@ _LOOK_BACK = (100, 10_000, 1_000_000)
 
 _QUIET_S = 600.0
 _VERIFY = (
-    "if it has inserted events, they are not published: `bridge verify` finds their rows. Make its "
-    "session use binlog_format = ROW, or grant the relay TRIGGER on its table"
+    "delete any rows that `bridge verify` lists as missing, insert them again, and run `bridge "
+    "acknowledge`. Sessions that write should use binlog_format = ROW"
 )
 
 
@@ -108,7 +109,8 @@ class Transactions:
         skipped: decides about unreadable entries.
 
     Attributes:
-        may_have_missed: set with each log line `events_possibly_missed`.
+        may_have_missed: set with each report of `events_possibly_missed`.
+        published: these transactions are read again at a start, but not reported again.
     """
 
     def __init__(
@@ -119,6 +121,7 @@ class Transactions:
         self._limits = limits
         self._skipped = skipped
         self.may_have_missed = False
+        self.published = GtidState()
         self._log_limiter = LogRateLimiter(_QUIET_S)
         self._stream: BinlogStream | None = None
         self._second: BinlogStream | None = None  # reads another part of the log meanwhile
@@ -170,7 +173,7 @@ class Transactions:
             outcome = next(outcomes)
             end, after = outcome.end, outcome.after
             if end.unreadable is not None:
-                self._skipped.skip(end.unreadable, after)
+                self._pass(end.unreadable, end.effect, after)
             source: _Outcome | None = outcome
             if end.prepares is not None:
                 self._keep(prepared, end.prepares, outcome)
@@ -249,7 +252,7 @@ class Transactions:
             outcome = _Outcome(taken, taken.having(begun.gtid), begun.committed_ms, _UNFINISHED)
             begun = self._read_to_end(stream, outcome)
             if incident is not None:
-                outcome.end = replace(outcome.end, unreadable=incident)
+                outcome.end = replace(outcome.end, unreadable=incident, effect=None)
             yield outcome
             taken = outcome.after
 
@@ -290,17 +293,20 @@ class Transactions:
             error, effect = entry.unreadable, entry.effect
             if error is None or (effect and effect.if_dropped and not self._drops_follow(after)):
                 yield entry.rows
-            elif effect is None or effect.stops:
-                self._skipped.skip(error, after)
-            elif self._log_limiter.due(effect.how):
+            else:
+                self._pass(error, effect, after)
+
+    def _pass(self, error: UnreadableError, effect: SideEffect | None, after: GtidState) -> None:
+        """Stop at an entry that may hide rows, or report it."""
+        if effect is None or effect.stops:
+            self._skipped.skip(error, after)
+        elif not self.published.covers(after) and self._log_limiter.due(str(effect)):
+            fields = {"what": error.what, "gtids": str(after)}
+            if effect.is_remote:
+                _log.info("events_possibly_missed", **fields)
+            else:
                 self.may_have_missed = True
-                report_loss(
-                    _log.warning,
-                    LossCause.STATEMENT,
-                    what=error.what,
-                    gtids=str(after),
-                    hint=_VERIFY,
-                )
+                report_loss(_log.warning, LossCause.STATEMENT, **fields, hint=_VERIFY)
 
     def _drops_follow(self, after: GtidState) -> bool:
         """Return whether the log after these GTIDs has a statement that may drop triggers."""

@@ -149,9 +149,6 @@ class Decoder:
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
         self._foreign: set[int] = set()
         self._optional = {layout.binary_payload}
-        # Rows from before such a column was added have no value in it.
-        addable = {layout.metadata, layout.event_type, layout.id, *layout.headers}
-        self._addable = set() if layout.is_own else addable
         self._relations: dict[int, RelationMessage] = {}
         self._plans: dict[int, _Plan] = {}
 
@@ -365,7 +362,7 @@ class Decoder:
         if name in self._optional and not exists:
             return True
         all_known = set(logged) <= {column.name for column in now}
-        return exists and all_known and name in self._addable | self._optional
+        return exists and all_known and name in self._table.layout.addable | self._optional
 
     def _payload_problem(self, types: Sequence[str]) -> str | None:
         name, binary = reference(self._table.layout.payload).column, self._table.layout.binary

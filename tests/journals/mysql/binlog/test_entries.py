@@ -160,11 +160,14 @@ def _doubts(reading):
     """Read to the end of the log; return the new keys, and the reasons of the warnings."""
     with capture_logs() as logs:
         found = keys(reading.poll())
-    missed = (line["what"] for line in logs if line["event"] == "events_possibly_missed")
+    loud = (line for line in logs if line["log_level"] != "info")
+    missed = (line["what"] for line in loud if line["event"] == "events_possibly_missed")
     return found, [what.rpartition(", and ")[2] for what in missed]
 
 
-def test_a_statement_whose_triggers_the_relay_cannot_see_is_reported(journal, logging_mysql):
+def test_a_statement_whose_triggers_the_relay_cannot_see_is_reported_in_its_database(
+    journal, logging_mysql
+):
     user = database_of(journal.url)
     far, hidden = f"{user}_far.t", _insert("hidden", 1).replace("events", f"{user}.events")
     logging_mysql.run("CREATE USER %s", user)
@@ -185,13 +188,32 @@ def test_a_statement_whose_triggers_the_relay_cannot_see_is_reported(journal, lo
         _run(journal, _AS_TEXT, f"INSERT INTO {far} VALUES (1)", *["DELETE FROM others"] * 2)
         journal.commit(("p", 1))
         why = "without the privilege TRIGGER on {}, its triggers cannot be ruled out"
-        assert _doubts(reading) == ([("p", 1)], [why.format(far), why.format("others")])
+        assert _doubts(reading) == ([("p", 1)], [why.format("others")])
         target = SqlTarget(journal.table.reader, journal.url, journal.table)
         with closing(BinlogHealth(target)) as health:
             assert list(health.recorded_losses(has_trigger=False)) == ["events_possibly_missed"]
     finally:
         logging_mysql.run("DROP USER %s", user)
         logging_mysql.run(f"DROP DATABASE IF EXISTS {user}_far")
+
+
+@pytest.mark.parametrize(("parted", "plain"), [("events", "other"), ("other", "events")])
+def test_rows_that_come_by_an_exchange_are_reported_once(journal, parted, plain):
+    reading = Reading(journal)
+    reading.poll()
+    _run(
+        journal,
+        "CREATE TABLE other LIKE events",
+        _insert("hidden", 1).replace("events", "other"),
+        f"ALTER TABLE {parted} PARTITION BY HASH (sequence_nr) PARTITIONS 1",
+        f"ALTER TABLE {parted} EXCHANGE PARTITION p0 WITH TABLE {plain}",
+    )
+    journal.commit(("p", 1))
+    found, [why] = _doubts(reading)
+    assert (found, "by an exchange" in why) == ([("p", 1)], True)
+    with capture_logs() as logs:
+        reading.restart()
+    assert "events_possibly_missed" not in str(logs)
 
 
 def test_a_delete_is_reported_unless_it_is_proven_harmless(journal):

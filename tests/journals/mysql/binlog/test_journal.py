@@ -188,11 +188,6 @@ _UNREADABLE = {
         "CREATE TABLE next AS SELECT * FROM events",
         "RENAME TABLE events TO old, next TO events",
     ],
-    "not in the binary log": [
-        "CREATE TABLE single LIKE events",
-        "ALTER TABLE events PARTITION BY HASH (sequence_nr) PARTITIONS 2",
-        "ALTER TABLE events EXCHANGE PARTITION p0 WITH TABLE single",
-    ],
 }
 
 
