@@ -6,8 +6,8 @@
 SELECT oid::text FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()
 
 -- name: look
--- LSNs are returned as byte offsets. `publication` changes with every change to the publication,
--- even one that was undone.
+-- LSNs are returned as byte offsets. `publication` changes with every change to its tables, even one
+-- that was undone. Its own xmin changes with its options, but also with its owner.
 SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
        slot.wal_status AS kept,
        (slot.confirmed_flush_lsn - '0/0')::bigint AS confirmed,
@@ -17,6 +17,10 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
         FROM pg_catalog.pg_publication AS p
         LEFT JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
         WHERE p.pubname = {slot}) AS publication,
+       (SELECT oid || '/' || pubowner || ':' || xmin::text FROM pg_catalog.pg_publication
+        WHERE pubname = {slot} AND pubinsert AND pubviaroot) AS version,
+       (SELECT value FROM {state}
+        WHERE app = {app} AND journal = {journal} AND key = 'publication_version') AS seen_version,
        to_regclass({table_text}) IS NOT NULL AND NOT EXISTS (
          SELECT FROM pg_catalog.pg_publication AS p
          JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
@@ -127,14 +131,14 @@ ORDER BY 2
 -- The tables that can be made unlogged, which those in a publication's list cannot. ALTER TABLE
 -- gives a table that it rewrites a new file and a new TOAST table. TRUNCATE, VACUUM FULL and CLUSTER
 -- keep the TOAST table, so the file counts only where there is none.
--- The last column tells SET LOGGED from other rewrites: it is one transaction that changes no column.
+-- The last column identifies SET LOGGED: one transaction, in or after which no column has changed.
 {trees}
 SELECT c.oid::text, coalesce(nullif(c.reltoastrelid, 0), c.relfilenode)::text, c.oid::regclass::text,
        c.relfilenode <> c.oid AND c.relpersistence = 'p',
        NOT EXISTS (SELECT FROM pg_catalog.pg_attribute
-                   WHERE attrelid = c.oid AND xmin = coalesce(toast.xmin, c.xmin))
-         AND (c.reltoastrelid = 0 OR EXISTS (SELECT FROM pg_catalog.pg_attribute
-                                             WHERE attrelid = c.reltoastrelid AND xmin = toast.xmin))
+                   WHERE attrelid = c.oid AND age(xmin) <= age(toast.xmin))
+         AND EXISTS (SELECT FROM pg_catalog.pg_attribute
+                     WHERE attrelid = c.reltoastrelid AND xmin = toast.xmin)
 FROM tree JOIN pg_catalog.pg_class AS c USING (oid)
 LEFT JOIN pg_catalog.pg_depend AS toast
   ON toast.classid = 'pg_catalog.pg_class'::regclass AND toast.objid = c.reltoastrelid

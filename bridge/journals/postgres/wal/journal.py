@@ -38,8 +38,10 @@ from bridge.journals.postgres.wal.rows import WalRowConverter
 from bridge.journals.postgres.wal.schema_names import SchemaNames
 from bridge.journals.postgres.wal.senders import copy_prefix, end_readers
 from bridge.journals.postgres.wal.slot import (
+    PUBLICATION_KEY,
     Slot,
     WalNames,
+    commit_state,
     keep_alive,
     numbering_of,
     require_retained,
@@ -104,7 +106,6 @@ class WalJournal(PostgresReader):
                 watch.check()
             self._require_intact_slot(conn)
             inspect(conn, self._table).require_fit()
-            self._check_names(conn)
             self._barrier.reset(identity.timeline)
             self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor, watch)
@@ -334,6 +335,8 @@ class WalJournal(PostgresReader):
         now = seen or slot_status(session.conn, session.names)
         if self._renews or isinstance(position, WalPosition):
             require_retained(self.display_name, session.slot, now, position)
+        if self._renews and now.version and now.version != now.seen_version:
+            commit_state(session.conn, session.names, {PUBLICATION_KEY: now.version})
         if session.copy is not None and not session.copy.follow(now, session.conn, session.reader):
             session.at = None  # the next read makes a new copy
         due = session.kept_alive + now.idle_limit_s * _KEEP_ALIVE_SHARE

@@ -5,6 +5,7 @@ It retains the WAL for all readers of one app's journal. Readers stream from tem
 
 import hashlib
 import json
+import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
@@ -24,6 +25,7 @@ from bridge.layouts import BRIDGE_COLUMNS
 from bridge.layouts.references import SCHEMA, TABLE
 
 __all__ = [
+    "PUBLICATION_KEY",
     "SEALED_HINT",
     "SEALED_KEY",
     "Slot",
@@ -46,10 +48,12 @@ __all__ = [
 ]
 
 _FILE = "wal"
+_OWN_XMIN = re.compile(r"((?:^|,)\d+):\d+")  # the second field of each entry in `Slot.publication`
 _RECREATE = (
     "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
     "publishes the events written meanwhile, unless their rows were deleted"
 )
+PUBLICATION_KEY = "publication_version"
 SEALED_KEY = "sealed"
 SEALED_HINT = (
     "run `pg_upgrade` first. On the new server run `bridge init` and `bridge cursors reanchor "
@@ -93,6 +97,8 @@ class SlotStatus:
         confirmed: transactions committed before this LSN can no longer be read.
         retained: the WAL that the slot retains.
         left: how much more may be written before the server invalidates it; None: no limit.
+        version: the publication's ``oid/owner:xmin``; None if its options leave out rows.
+        seen_version: the last one that `bridge init` or a relay has accepted.
         replaced: a table other than the published one has the journal's name.
         lost: why a relay has missed rows; see `TableWatch`.
         idled_out: the server has invalidated the slot after `idle_limit_s`.
@@ -108,6 +114,8 @@ class SlotStatus:
     retained: int | None
     left: int | None
     publication: str | None
+    version: str | None
+    seen_version: str | None
     replaced: bool
     lost: str | None
     idled_out: bool
@@ -270,11 +278,20 @@ def damage(slot: Slot, now: SlotStatus) -> str | None:
             f"the server has dropped write-ahead log that its replication slot {slot.name} still "
             "needed (max_slot_wal_keep_size)"
         )
-    if now.publication != slot.publication:
+    if _is_publication_changed(slot, now):
         return f"its publication {slot.name} was changed or dropped, and may have left out rows"
     if now.replaced:
         return f"another table has taken its name, and is not in its publication {slot.name}"
     return now.lost and f"rows may have got past the write-ahead log: {now.lost}"
+
+
+def _is_publication_changed(slot: Slot, now: SlotStatus) -> bool:
+    """Ignore a new xmin that comes with a new owner, as from REASSIGN OWNED."""
+    if now.version is None or now.publication is None:
+        return True
+    owner, seen = now.version.partition(":")[0], now.seen_version or ""
+    before, after = (_OWN_XMIN.sub(r"\1", one) for one in (slot.publication, now.publication))
+    return before != after or (seen.startswith(f"{owner}:") and seen != now.version)
 
 
 def remedy(now: SlotStatus) -> str:

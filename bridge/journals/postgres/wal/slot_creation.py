@@ -24,6 +24,7 @@ from bridge.journals.postgres.wal.backlog import pending_digests
 from bridge.journals.postgres.wal.lockout import lockout_statement
 from bridge.journals.postgres.wal.publication_watch import partitions_entry
 from bridge.journals.postgres.wal.slot import (
+    PUBLICATION_KEY,
     Slot,
     WalNames,
     numbering_of,
@@ -125,11 +126,11 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
         _, consistent_point, snapshot, *_ = created
         try:
             numbering = _note_before(conn, names, snapshot, start)
-            slot = Slot(
-                names.slot, lsn(consistent_point), slot_status(conn, names).publication or ""
-            )
+            now = slot_status(conn, names)
+            slot = Slot(names.slot, lsn(consistent_point), now.publication or "")
             with conn.transaction():
                 write_state(conn, names, "slot", slot.text)
+                write_state(conn, names, PUBLICATION_KEY, now.version or "")
                 if numbering is not None:
                     write_state(conn, names, NUMBERING_KEY, numbering.text)
                 write_state(conn, names, "partitions", partitions)

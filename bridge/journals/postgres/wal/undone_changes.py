@@ -68,7 +68,7 @@ def report_undone_changes(
     if text:  # a slot of 0.3.0 has no versions yet
         journal = names.table.display_name
         for table in found.rewritten:
-            _log.warning("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
+            _log.info("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
         for table, hint in found.undone:
             report_loss(_log.error, LossCause.UNDONE, journal=journal, table=table, hint=hint)
             state[UNDONE_KEY] = str(time.time_ns() // 1_000_000)

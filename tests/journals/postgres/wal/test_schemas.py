@@ -364,7 +364,6 @@ UNDONE = {
         "ev",
     ),
     "unlogged": (PARTITIONED, f"{_UNLOGGED}; TRUNCATE ev_p; GRANT ALL ON ev_p TO PUBLIC", "ev_p"),
-    "unlogged, no TOAST": (PARTITIONED.replace(" text", " varchar(9)"), _UNLOGGED, "ev_p"),
     "created unlogged": (
         PARTITIONED,
         "CREATE UNLOGGED TABLE ev_q PARTITION OF ev FOR VALUES IN ('q');"
@@ -426,6 +425,31 @@ def test_maintenance_is_not_taken_for_a_rewrite(create):
             events.run(statement)
         reading.restart()
     assert _undone(logs) == _undone(logs, "table_rewritten") == []
+
+
+@pytest.mark.parametrize("change", [_UNLOGGED, "VACUUM FULL ev"])
+def test_a_rewrite_without_a_toast_table_is_only_information(create, change):
+    events = create(PARTITIONED.replace(" text", " varchar(9)"))
+    reading = Reading(events)
+    events.run(change)
+    with capture_logs() as logs:
+        reading.restart()
+    assert (_undone(logs), _undone(logs, "table_rewritten")) == ([], ["ev_p"])
+
+
+@pytest.mark.parametrize("is_older_slot", [False, True])
+def test_an_undone_option_is_still_detected_after_a_new_owner(create, is_older_slot):
+    events = create(TABLE)
+    if is_older_slot:
+        events.run(f"DELETE FROM {_state_table(events)} WHERE key = 'publication_version'")
+    alter = f"ALTER PUBLICATION {events.publication()}"
+    events.run(f"{alter} OWNER TO pg_monitor")
+    reading = Reading(events)
+    events.add(1)
+    assert contents(reading.poll()) == expected(1)
+    events.run(f"{alter} SET (publish = ''); {alter} SET (publish = 'insert')")
+    with pytest.raises(OperatorError, match=r"publication .* was changed"):
+        reading.poll()
 
 
 def test_a_slot_without_recorded_versions_reports_no_earlier_change(create):
