@@ -27,13 +27,17 @@ def acknowledge(state: CliState, causes: tuple[str, ...], journal: str | None) -
     from bridge.ops.acknowledge import acknowledge_losses
     from bridge.ops.audit.losses import describe_loss, known_losses
     from bridge.ops.context import JournalContext
+    from bridge.ops.status.bypassed import accept_unseen_rows
 
     name = state.journal(journal)
     context = JournalContext(state.config, name)
     reported = known_losses(context, context.ledger())
     losses = {one: at_ms for one, at_ms in reported.items() if not causes or one.key in causes}
-    if not losses:
+    if not causes and accept_unseen_rows(context):
+        click.echo(f"journal {name}: acknowledged the rows that bypassed the trigger")
+    elif not losses:
         click.echo(f"journal {name}: nothing to acknowledge")
+    if not losses:
         return
     with paused_for_command(state, name):
         acknowledge_losses(context, losses)

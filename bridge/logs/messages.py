@@ -71,7 +71,7 @@ MESSAGES: Final[Mapping[str, str]] = {
         "Rows were deleted or changed before the backfill read them, so it cannot publish them."
     ),
     "events_possibly_missed": (
-        "A statement was logged as text; any events that its triggers wrote are not published."
+        "A statement was logged as text; any events that it added are not published."
     ),
     "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (
@@ -81,7 +81,6 @@ MESSAGES: Final[Mapping[str, str]] = {
     "start_ignored": "The journal began with `start: now`; its older rows are not published.",
     "table_joined_late": "A table has joined the journal; its older rows are not published.",
     "table_change_undone": "A table was renamed or unlogged for a time; rows may be missing.",
-    "table_maybe_swapped": "A table or schema was altered; rows are missing if it was swapped.",
     "table_not_read": "The log lacks the rows of a pattern's table; they are not published.",
     "table_rewritten": "A table was rewritten; rows are missing if it had been unlogged.",
     "message_not_transactional": "A non-transactional logical decoding message is not published.",

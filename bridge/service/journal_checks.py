@@ -240,7 +240,9 @@ class BypassedRows:
                 self._rows = unseen_rows(JournalContext(self._config, self._journal))
             finally:  # a count that timed out was just as expensive
                 took_s = time.monotonic() - began_s
-                self._due_s = time.monotonic() + max(self._interval_s, _REST_FACTOR * took_s)
+                is_alerting = self._rows and self._rows.bypassed  # it should end soon after a fix
+                pause_s = min(self._interval_s, _FIRST_COUNT_S) if is_alerting else self._interval_s
+                self._due_s = time.monotonic() + max(pause_s, _REST_FACTOR * took_s)
         return self._rows
 
 

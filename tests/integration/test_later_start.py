@@ -141,6 +141,20 @@ def test_a_repair_reports_the_rows_of_unknown_age(stage_on):
     assert stage.values() == {"slow": [1]}
 
 
+def test_a_repair_after_a_rewrite_copies_only_the_missed_rows(stage_on):
+    stage = stage_on("postgresql")
+    stage.write("old", 1)
+    stage.configure(start="now", ordering="snapshot")
+    stage.bridge.call("init")
+    stage.drain()
+    stage.sql("ALTER TABLE outbox ADD audit float DEFAULT random()")
+    stage.sql("DROP TRIGGER bridge_outbox_copy ON outbox")
+    stage.write("missed", 1)
+    assert "1 rows of public.outbox are not published" in stage.bridge.end_of_run("init").err
+    stage.drain()
+    assert stage.values() == {"missed": [1]}
+
+
 @pytest.mark.slow
 def test_a_repair_on_mariadb_knows_the_old_rows_by_their_keys(stage_on):
     stage = stage_on("mariadb")

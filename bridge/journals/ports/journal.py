@@ -114,3 +114,7 @@ class Installer(Protocol):
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """Count the rows that bypassed the installed trigger, up to `limit`; 0 without one."""
         return 0
+
+    def accept_bypassed(self) -> None:
+        """Treat the present rows as older than the trigger, so that `bypassed` leaves them out."""
+        return

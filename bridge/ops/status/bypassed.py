@@ -2,11 +2,11 @@
 
 from typing import NamedTuple
 
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, error, refuse, warning
 from bridge.ops.context import JournalContext
 from bridge.ops.text import at_least
 
-__all__ = ["BYPASSED_LIMIT", "UnseenRows", "bypassed_finding", "unseen_rows"]
+__all__ = ["BYPASSED_LIMIT", "UnseenRows", "accept_unseen_rows", "bypassed_finding", "unseen_rows"]
 
 BYPASSED_LIMIT = 1_000
 
@@ -30,6 +30,16 @@ def unseen_rows(context: JournalContext) -> UnseenRows:
     return UnseenRows(bypassed=rows) if has_numbers else UnseenRows(unmatched=rows)
 
 
+def accept_unseen_rows(context: JournalContext) -> bool:
+    """Restart the count; return whether that has lowered it."""
+    installer = context.open_installer()
+    if not installer.bypassed(1):
+        return False
+    refuse(installer.inspect().errors)  # the repair of a trigger has yet to find these rows
+    installer.accept_bypassed()
+    return not installer.bypassed(1)
+
+
 def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
     """Return an error for bypassed rows; for unmatched ones, which prove no loss, a warning."""
     count = sum(rows)
@@ -37,8 +47,8 @@ def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
     if rows.bypassed:
         return error(
             f"{counted} bypassed the installation and will not be relayed",
-            "check whether a trigger is or was disabled; `bridge init` repairs it, but the rows "
-            "must be written again unless the relay then asks for `bridge cursors reanchor`",
+            "if `bridge verify` lists missing events, run `bridge init` and `bridge cursors "
+            "reanchor`; with `start: now`, write them again instead. Then run `bridge acknowledge`",
         )
     if rows.unmatched:
         return warning(

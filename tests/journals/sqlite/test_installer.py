@@ -166,6 +166,8 @@ def test_a_missing_trigger_is_found_and_its_rows_are_counted(foreign: SqliteSubj
     assert "trigger bridge_outbox_copy does not exist" in found.what
     assert foreign.installer().bypassed(100) == 2
     assert foreign.installer().bypassed(1) == 1
+    foreign.installer().accept_bypassed()
+    assert foreign.installer().bypassed(100) == 0
 
 
 def test_roles_are_refused(ours: SqliteSubject) -> None:

@@ -15,7 +15,6 @@ from bridge.errors import BridgeError
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
-from bridge.journals.mysql.db.name_versions import name_versions
 from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
@@ -33,7 +32,6 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
-from bridge.journals.shared.name_changes import warn_of_name_changes
 from bridge.journals.shared.witness import Witness
 
 __all__ = ["MAX_INLINE_GAPS", "MysqlDatabase"]
@@ -71,7 +69,6 @@ class MysqlDatabase:
         self._limits = options.limits
         self._state = MysqlState(target.relay, table.table)
         self._witness = Witness(self._state, shard=options.shard.number)
-        self._is_relay = options.writes_checkpoint
         self._writes_checkpoint = options.writes_checkpoint and table.install == "outbox"
         self._open: _Open | None = None
         self._system = ""
@@ -127,11 +124,9 @@ class MysqlDatabase:
         self._system, self._timeline = identity.system, identity.timeline
         if self._writes_checkpoint:
             self._state.register(live.session, identity.system, cursor)
-        self._check_names()
         return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        self._check_names()
         identity = self._witness.renew(self._live().session, committed)
         self.make_durable()
         return identity
@@ -256,11 +251,6 @@ class MysqlDatabase:
         if self._open is not None:
             self._open.session.close()
             self._open = None
-
-    def _check_names(self) -> None:
-        if self._is_relay:
-            session = self._live().session
-            warn_of_name_changes(self._state, session, name_versions(session, self._table))
 
     def _watch(self, *, has_rows: bool) -> None:
         if watch := self._live().watch:

@@ -10,10 +10,9 @@ from bridge.journals.mysql.binlog.checks import check_dump
 from bridge.journals.mysql.binlog.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import engine_of
-from bridge.journals.mysql.db.name_versions import name_versions
 from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState, read_state, write_state
+from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
@@ -30,7 +29,6 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 from bridge.journals.shared.messages import holds_events, missed_rows
-from bridge.journals.shared.name_changes import accept_names
 from bridge.journals.shared.witness import new_token
 from bridge.logs import get_logger
 
@@ -65,11 +63,8 @@ class MysqlInstaller(Installer):
     def install(self, relay_role: str | None) -> None:
         with self._connection() as (session, ddl):
             self._precheck(session, ddl, relay_role)
-            before = name_versions(session, self._table)
             self._change(session, ddl, relay_role)
             self._record(session, ddl)
-            state = MysqlState(self._relay, self._table.table)
-            accept_names(state, session, before, name_versions(session, self._table))
             if self._table.numbers_events:
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
             elif self._table.reader is not None:
@@ -131,6 +126,11 @@ class MysqlInstaller(Installer):
                 return 0
             params = {"installed": int(state[_INSTALLED_TIME]), "limit": limit}
             return int(session.value(ddl.statements.get("install", "bypassed"), params))
+
+    def accept_bypassed(self) -> None:
+        with self._connection() as (session, ddl):
+            newest = session.value(ddl.statements.get("install", "newest_time"))
+            write_state(session, ("", self._table.table), {_INSTALLED_TIME: str(newest)})
 
     def deleted_from_backfill(self, after: int) -> int:
         if self._table.reader is None and self._start == "now":  # listed, but not to be published

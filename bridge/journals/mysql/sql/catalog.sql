@@ -19,11 +19,6 @@ SELECT engine FROM information_schema.tables
 WHERE table_schema = DATABASE() AND table_name = %(table)s
   AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')
 
--- name: name_version
--- MariaDB only: the time of the table's last RENAME or ALTER TABLE.
-SELECT MAX(UNIX_TIMESTAMP(create_time)) FROM information_schema.tables
-WHERE table_schema = DATABASE() AND table_name = %(table)s
-
 -- name: is_versioned
 SELECT EXISTS (SELECT 1 FROM information_schema.tables
                WHERE table_schema = DATABASE() AND table_name = %(table)s AND table_type = 'SYSTEM VERSIONED')

@@ -17,12 +17,10 @@ from bridge.journals.postgres.db.connection import (
     own_session,
 )
 from bridge.journals.postgres.db.durability import DurabilityBarrier
-from bridge.journals.postgres.db.name_versions import name_versions
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.name_changes import warn_of_name_changes
 from bridge.journals.shared.witness import Witness
 
 __all__ = ["PostgresReader"]
@@ -68,8 +66,6 @@ class PostgresReader:
         return database_errors(f"{doing} journal {self.display_name}")
 
     def _renew(self, conn: Connection[TupleRow], committed: JournalIdentity) -> JournalIdentity:
-        with self._errors():
-            self._check_names(conn)
         with database_errors("writing the witness"):
             identity = self._witness.renew(conn, committed)
             self._wait_for_witness(conn)
@@ -77,10 +73,6 @@ class PostgresReader:
 
     def _wait_for_witness(self, conn: Connection[TupleRow]) -> None:
         self._barrier.wait_for_witness(conn)
-
-    def _check_names(self, conn: Connection[TupleRow]) -> None:
-        if self._options.writes_checkpoint:
-            warn_of_name_changes(self._state, conn, name_versions(conn, self._table))
 
     def _backfill_beginning(self, conn: Connection[TupleRow]) -> BackfillPosition:
         """Return the first position: by time, unless times decrease within an entity."""

@@ -32,7 +32,6 @@ class PollingReader(PostgresReader):
     def _establish(self, conn: Connection[TupleRow], cursor: Cursor | None) -> JournalIdentity:
         """Check the cursor's identity, or write a first witness; then choose the barrier."""
         identity = self._witness.establish(conn, cursor.identity if cursor else None)
-        self._check_names(conn)
         if identity.timeline != NO_TIMELINE:
             self._barrier.reset(identity.timeline)
             self._durability = self._barrier

@@ -27,14 +27,15 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
 
     A disabled trigger, a partition that was attached with rows, or a superuser can cause them. The
     query scans the whole journal, so run it rarely. An older row that was updated after the
-    installation counts too: journals are append-only.
+    installation counts too: journals are append-only. One from before a rewrite does not.
 
     Returns:
         0 to `limit`; 0 if there is no trigger, or if events have neither sequence numbers nor ids.
     """
     if table.install is None or not (table.layout.sequence_nr or table.layout.identity):
         return 0
-    [(count,)] = conn.execute(bypassed_query(located(conn, table), limit).encode()).fetchall()
+    query = bypassed_query(located(conn, table), limit, Names(table).fill("repair", "is_rewritten"))
+    [(count,)] = conn.execute(query.encode()).fetchall()
     return int(count)
 
 
@@ -55,21 +56,23 @@ def rows_without_number(conn: Connection, table: JournalTable) -> int:
     return int(count)
 
 
-def bypassed_query(table: JournalTable, limit: int) -> str:
-    """Return the query of `bypassed_rows`."""
+def bypassed_query(table: JournalTable, limit: int, exempt: str = "false") -> str:
+    """Return the query of `bypassed_rows`, without the rows that meet the condition `exempt`."""
     if table.layout.sequence_nr:
         parts = {"aged": aged_rows(table), "missing": missing_condition(table)}
     else:
         names = Names(table)
         missing = f"{names.fill('repair', 'has_no_number')} AND {is_after_start(names)}"
         parts = {"aged": aged_rows(table, KEYED_SNAPSHOT), "missing": sql.SQL(missing)}
-    return compose("state", "bypassed", **parts, limit=sql.Literal(limit))
+    return compose("state", "bypassed", **parts, exempt=sql.SQL(exempt), limit=sql.Literal(limit))
 
 
 def is_after_start(names: Names) -> str:
-    """Return the condition that no id or time puts a row before ``start: now``."""
-    layout = names.table.layout
-    return names.fill("repair", "above_floor") if layout.id or layout.timestamp else "true"
+    """Return the condition that a row is known to be from after ``start: now``."""
+    layout, above_floor = names.table.layout, names.fill("repair", "above_floor")
+    if layout.id or layout.timestamp:
+        return above_floor
+    return f"({above_floor} OR NOT {names.fill('repair', 'is_rewritten')})"
 
 
 def aged_rows(table: JournalTable, snapshot: str = "installed_snapshot") -> sql.Composable:

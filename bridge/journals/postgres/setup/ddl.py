@@ -112,6 +112,9 @@ def installation(
         body = _columns(names, layout, members)
     else:
         body = [] if table.untouched else [names.install("record")]
+    if table.install and not damage:
+        accept = sql.SQL(names.fill("repair", "accept_bypassed"))
+        body.append(names.fill("repair", "after_upgrade", accept=accept))
     if table.reader is None:
         body += [record_statement(table), *begin_repair(names, damage)]
     grants = [] if relay_role is None else _grants(names, relay_role)

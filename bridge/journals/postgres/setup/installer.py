@@ -14,17 +14,16 @@ from bridge.journals.ports.start import StartRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
-from bridge.journals.postgres.db.name_versions import name_versions
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.bypassed_rows import bypassed_rows
 from bridge.journals.postgres.setup.inspect import inspect
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.trials import check_durability
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import random_pause
-from bridge.journals.shared.name_changes import accept_names
 
 __all__ = ["PostgresInstaller"]
 
@@ -79,6 +78,11 @@ class PostgresInstaller(Installer):
         with self._connection() as conn:
             return bypassed_rows(conn, self._table, limit)
 
+    def accept_bypassed(self) -> None:
+        with self._connection() as conn:
+            names = Names(located(conn, self._table))
+            conn.execute(names.fill("repair", "accept_bypassed").encode())
+
     def start_record(self) -> StartRecord:
         """Implement `RecordsStart`."""
         with self._connection() as conn:
@@ -95,7 +99,6 @@ class PostgresInstaller(Installer):
         )
 
     def _install(self, conn: Connection[TupleRow], relay_role: str | None) -> None:
-        before = name_versions(conn, self._table)
         install.install(
             conn,
             self._table,
@@ -105,8 +108,6 @@ class PostgresInstaller(Installer):
             start=self._start,
             standbys=self._standbys,
         )
-        state = PostgresState(self._relay, self._table)
-        accept_names(state, conn, before, name_versions(conn, state.locate(conn)))
 
     def _uninstall(
         self, conn: Connection[TupleRow], relay_role: str | None, *, drop_events: bool

@@ -245,7 +245,7 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
     elif table.layout.identity:
         hint = "those that the table still holds are copied now"
         if not (table.layout.id or table.layout.timestamp):
-            hint += ", and so are rows from before `start: now` that were rewritten since"
+            hint += ", and so are rows from before `start: now` that were updated since"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
     yield missed_rows(table.display_name, hint)
@@ -261,10 +261,11 @@ def _rows_of_unknown_age(
     [(count, key, highest)] = conn.execute(query.encode()).fetchall()
     if count:
         column = table.layout.id or f"{table.layout.timestamp} (in ms)"
+        bound = f", and their {column} is at most {highest}" if highest else ""
         yield warning(
             f"{count} rows of {table.display_name} are not published, and their age is unknown: "
             "the trigger has missed them, or they predate `start: now` and were rewritten since. "
-            f"Their {column} is at most {highest}, and one has the key {shortened(repr(key))}",
+            f"One has the key {shortened(repr(key))}{bound}",
             "delete the missed ones and insert them again, or they are lost; `bridge verify` "
             "counts them as unidentified",
         )

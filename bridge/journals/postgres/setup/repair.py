@@ -103,11 +103,10 @@ def unknown_age_query(names: Names, damage: Damage) -> str | None:
 
     It selects their count, one of their keys, and their highest id or time.
     """
-    layout = names.table.layout
-    if damage < Damage.MISSED or layout.sequence_nr or not (layout.id or layout.timestamp):
+    if damage < Damage.MISSED or names.table.layout.sequence_nr:
         return None
     source, missed = _missed_rows(names, damage)
-    parts = {"missed": sql.SQL(missed), "above_floor": _part(names, "above_floor")}
+    parts = {"missed": sql.SQL(missed), "after_start": sql.SQL(is_after_start(names))}
     return names.fill(_FILE, "unknown_age", source=source, **parts)
 
 

@@ -37,7 +37,8 @@ def check_sees_rows_first(conn: Connection, table: JournalTable) -> Iterator[Fin
     """Report the application's AFTER INSERT triggers that fire before a statement trigger."""
     for trigger in _triggers(conn, table):
         is_earlier = trigger.for_each_row or trigger.name.encode() < _OURS.encode()
-        if trigger.after_insert and is_earlier and trigger.enabled != "D" and trigger.name != _OURS:
+        is_harmless = trigger.name == _OURS or trigger.function_schema == "repack"  # pg_repack's
+        if trigger.after_insert and is_earlier and trigger.enabled != "D" and not is_harmless:
             yield error(
                 f"trigger {trigger.name} on {table.display_name} fires before bridge's statement "
                 "trigger, so an event that it inserts would overtake the event that caused it",

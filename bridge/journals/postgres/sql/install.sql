@@ -234,7 +234,6 @@ DROP INDEX CONCURRENTLY IF EXISTS {index}
 ALTER INDEX {parent_index} ATTACH PARTITION {index}
 
 -- name: grant_schema
--- A repeated GRANT would change the schema's version, which relays take for a possible rename.
 DO $bridge$
 BEGIN
   IF NOT EXISTS (

@@ -74,10 +74,20 @@ ON CONFLICT DO NOTHING
 NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'floor'
                                   AND moment <= CASE WHEN key = 'floor' THEN value::bigint END)
 
+-- name: is_rewritten
+-- ALTER TABLE and pg_repack give every row the id of the transaction that creates the new TOAST
+-- table, and so erase its age. The catalog row of a system column (attnum -1) keeps that id.
+j.xmin = ANY (ARRAY(
+  SELECT toast.xmin FROM pg_catalog.pg_class AS c
+  JOIN pg_catalog.pg_attribute AS toast ON toast.attrelid = c.reltoastrelid AND toast.attnum = -1
+  WHERE c.relfilenode <> c.oid AND c.oid IN (
+    SELECT to_regclass({journal_name})
+    UNION SELECT relid FROM pg_catalog.pg_partition_tree(to_regclass({journal_name})))))
+
 -- name: unknown_age
 -- An old row that was updated looks the same as a missed one with a low id or an early time.
 SELECT count(*), min(persistence_id COLLATE "C"), max(moment) FROM {source} AS j
-WHERE {missed} AND NOT {above_floor}
+WHERE {missed} AND NOT {after_start}
 
 -- name: has_no_number
 event_key IS NOT NULL
@@ -165,6 +175,17 @@ INSERT INTO {state} (app, journal, key, value)
 SELECT '', {table_text}, key, pg_current_snapshot()::text
 FROM missed, unnest(ARRAY['reanchor', 'installed_snapshot']) AS key
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
+-- name: accept_bypassed
+UPDATE {state} SET value = pg_current_snapshot()::text
+WHERE app = '' AND journal = {table_text} AND key IN ('installed_snapshot', 'keyed_snapshot')
+
+-- name: after_upgrade
+-- pg_upgrade recreates the catalog, which then no longer shows the rows that were rewritten.
+{accept} AND EXISTS (
+  SELECT FROM {state}, pg_catalog.pg_control_system() WHERE app = '' AND journal = {table_text}
+    AND CASE WHEN key = 'format'
+             THEN NOT starts_with(value::json #>> '{{objects,origin}}', system_identifier || ':') END)
 
 -- name: note_backfill
 -- Records rows from before the installation as purged, so that one which is updated or moved

@@ -45,7 +45,8 @@ WHERE number > 1 AND id IS NOT NULL LIMIT 1
         AS x)
 
 -- name: bypassed
-SELECT count(*) FROM (SELECT FROM {aged} AS j WHERE after_install AND {missing} LIMIT {limit}) AS found
+SELECT count(*)
+FROM (SELECT FROM {aged} AS j WHERE after_install AND NOT {exempt} AND {missing} LIMIT {limit}) AS found
 
 -- name: missing_in_outbox
 NOT EXISTS (SELECT FROM {read_table} AS o

@@ -112,6 +112,11 @@ class SqliteInstaller(Installer):
             params = {"installed": int(state[_INSTALLED_ROWID]), "limit": limit}
             return int(conn.execute(self._sql("bypassed"), params).fetchone()[0])
 
+    def accept_bypassed(self) -> None:
+        with self._connection() as conn:
+            [last] = conn.execute(self._sql("last_rowid")).fetchone()
+            write_state(conn, ("", self._table.table), {_INSTALLED_ROWID: str(last)}, once=False)
+
     def _precheck(self, conn: sqlite3.Connection) -> None:
         """Raise for unfixable problems before anything is changed."""
         table = self._table
