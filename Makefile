@@ -24,17 +24,21 @@ setup: python
 python:
 	@[ -n "$(PYTHON)" ] || { set -- python3 python3-venv; $(INSTALL); }
 
-# The test servers: PostgreSQL, PgBouncer, MariaDB, Java with Maven for Kafka, and Chromium. Only what is missing,
-# only as root. Services that the packages start are not used: each run starts its own servers.
+# The test servers: PostgreSQL, PgBouncer, MariaDB, Java with Maven for Kafka, and Chromium; also pg_repack and
+# Percona's toolkit. Only what is missing, only as root.
+# Services that the packages start are not used: each run starts its own servers.
 packages:
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || set -- postgresql; \
 	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || set -- "$$@" mariadb-server; \
 	PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || set -- "$$@" pgbouncer; \
+	command -v pt-table-checksum >/dev/null || set -- "$$@" percona-toolkit; \
 	command -v java >/dev/null || set -- "$$@" default-jre-headless; \
 	command -v mvn >/dev/null || set -- "$$@" maven; \
 	command -v curl >/dev/null || set -- "$$@" curl; \
 	command -v chromium >/dev/null || set -- "$$@" chromium; \
 	[ $$# = 0 ] || { $(INSTALL); }
+	@command -v pg_repack >/dev/null \
+	  || { set -- "postgresql-$$(ls /usr/lib/postgresql 2>/dev/null | sort -n | tail -1)-repack"; $(INSTALL); }
 
 $(VENV)/.made: | python
 	@[ -n "$(PYTHON)" ] || { echo 'Python 3.11 or newer with venv is needed' >&2; exit 1; }

@@ -103,6 +103,7 @@ nav:
       - operations/monitor.md
       - operations/verify.md
       - operations/runbooks.md
+      - operations/maintenance.md
       - operations/failover.md
       - operations/recover.md
       - operations/poller.md

@@ -1,0 +1,106 @@
+"""Routine work on a database loses no event, stops no relay, and raises no alarm.
+
+Each journal goes through all operations of its database in turn, as it does over the years.
+"""
+
+import pytest
+
+from tests.integration.standby import primary_server
+from tests.maintenance import operations as do
+from tests.maintenance.site import Site
+from tests.services.mysql import READABLE_LOG
+
+JOURNALS = {
+    "log-store": {"log": True, "shape": "store"},
+    "log-outbox": {"log": True},
+    "trigger-store": {"log": False, "shape": "store"},
+    "trigger-outbox": {"log": False, "start": "now"},
+    "log-partitions": {"log": True, "partitioned": True, "start": "now"},
+    "trigger-partitions": {"log": False, "partitioned": True, "start": "now"},
+    "log-store_partitions": {"log": True, "shape": "store", "partitioned": True},
+    "trigger-store_partitions": {"log": False, "shape": "store", "partitioned": True},
+}
+_ONLY_POSTGRESQL = {
+    "trigger-statement": {"log": False, "trigger": "statement"},
+    "trigger-columns": {"log": False, "shape": "store", "install": "columns"},
+}
+
+_POSTGRESQL = {
+    "pg_repack": do.pg_repack,
+    "VACUUM FULL": do.statements("VACUUM FULL"),
+    "CLUSTER": do.statements("CLUSTER journal USING journal_pkey"),
+    "REINDEX": do.statements(
+        "REINDEX TABLE journal", "REINDEX SCHEMA CONCURRENTLY bridge_public_journal"
+    ),
+    "volatile default": do.volatile_default,
+    "GRANT and REVOKE": do.statements(
+        "GRANT ALL ON SCHEMA public TO pg_monitor",
+        "GRANT SELECT ON ALL TABLES IN SCHEMA public TO pg_monitor",
+        "REVOKE ALL ON SCHEMA public FROM pg_monitor, PUBLIC",
+    ),
+    "new owner": do.new_owner,
+    "pg_dump": do.pg_dump,
+    "pg_upgrade": do.pg_upgrade,
+    "partition rotation": do.rotate_partitions,
+    "new columns are read": do.read_new_columns,
+}
+_MYSQL = {
+    "OPTIMIZE": do.statements("OPTIMIZE TABLE journal, bridge_state, bridge_outbox"),
+    "new column": do.statements(
+        "ALTER TABLE journal ADD note text",
+        "ALTER TABLE journal ADD tries int DEFAULT 0 FIRST, ALGORITHM = COPY",
+    ),
+    "pt-table-checksum": do.pt_table_checksum,
+    "pt-heartbeat": do.pt_heartbeat,
+    "RDS heartbeat": do.rds_heartbeat,
+    "mysqldump": do.mysqldump,
+    "partition exchange": do.archive_partitions,
+    "partition rotation": do.rotate_partitions,
+    "log rotation and purge": do.rotate_and_purge_log,
+    "new columns are read": do.read_new_columns,
+}
+OPERATIONS = {"postgresql": _POSTGRESQL, "mariadb": _MYSQL, "mysql": _MYSQL}
+_SAMPLES = {
+    "postgresql-trigger-store": ["pg_repack", "GRANT and REVOKE"],
+    "postgresql-log-partitions": ["pg_repack", "new owner"],
+    "mariadb-log-outbox": ["pt-table-checksum", "new columns are read"],
+}
+
+
+def _cases():
+    for product, operations in OPERATIONS.items():
+        journals = JOURNALS | (_ONLY_POSTGRESQL if product == "postgresql" else {})
+        for kind, journal in journals.items():
+            case = f"{product}-{kind}"
+            names = [one for one in operations if "partition" in kind or "partition" not in one]
+            yield pytest.param(product, journal, names, id=case, marks=pytest.mark.slow)
+            if sample := _SAMPLES.get(case):
+                mark = pytest.mark.extended
+                yield pytest.param(product, journal, sample, id=f"{case}-sample", marks=mark)
+
+
+@pytest.fixture
+def database(request, product, names):
+    """A server, and the URL of an empty database on it."""
+    fixture = request.getfixturevalue
+    if "pg_upgrade" in names:
+        with primary_server() as server:
+            yield server, server.create_database()
+    elif product == "postgresql":
+        yield fixture("postgres"), fixture("database_url")
+    else:
+        server = fixture("shared_mysql")(product, **READABLE_LOG)
+        yield server, fixture("mysql_database")(product, **READABLE_LOG)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(("product", "journal", "names"), list(_cases()))
+def test_routine_work_is_quiet(tmp_path, database, kafka, app, product, journal, names):
+    server, url = database
+    site = Site(tmp_path, url, kafka.bootstrap_servers, app, **journal)
+    with site.stays_quiet(tolerated=["kafka-unavailable"]):  # a busy machine may halt the broker
+        for name in names:
+            print(name)
+            OPERATIONS[product][name](site, server)
+            site.wait_for_traffic()
+            site.require_no_alarm()
