@@ -18,7 +18,7 @@ from bridge.journals.postgres.db.refusals import attempt, may_replicate
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.wal_functions import usable_timeline
 
-__all__ = ["REPLICATION_HINT", "check_switch_over", "has_standbys", "missing_wal", "missing_wal_in"]
+__all__ = ["REPLICATION_HINT", "check_switch_over", "missing_wal", "missing_wal_in"]
 
 REPLICATION_HINT = "give the role REPLICATION; on RDS and Aurora, GRANT rds_replication to it"
 
@@ -63,11 +63,6 @@ def missing_wal_in(history: str, timeline: int, needed: int) -> str | None:
         if one >= timeline and reason.startswith(_RECOVERY_TARGETS):
             return f"the server comes from a point-in-time recovery ({reason.strip()})"
     return None
-
-
-def has_standbys(conn: Connection) -> bool:
-    """Return whether a physical standby is connected."""
-    return conn.execute(load("barrier")["has_standbys"]).fetchone() == (True,)
 
 
 def check_switch_over(conn: Connection) -> Iterator[Finding]:

@@ -1,5 +1,6 @@
 -- Statements about the standbys' copies of a journal's slot. A standby reports the oldest
 -- catalog_xmin of its slots, which the primary shows as that of the standby's physical slot.
+-- Neon's WAL proposer has a physical slot too, but it feeds the storage and is no standby.
 
 -- name: waiting
 -- Needs version 17. Without pg_monitor, the last value is NULL.
@@ -11,6 +12,7 @@ JOIN pg_catalog.pg_stat_replication AS sender ON sender.pid = physical.active_pi
      pg_catalog.pg_replication_slots AS slot
 WHERE slot.slot_name = %s AND slot.failover
   AND physical.slot_type = 'physical' AND NOT physical.temporary
+  AND physical.slot_name <> 'wal_proposer_slot'
 
 -- name: limit_wait
 SET lock_timeout = '500ms'
@@ -38,7 +40,9 @@ FULL JOIN (SELECT r.* FROM pg_catalog.pg_stat_replication AS r
            JOIN pg_catalog.pg_stat_activity USING (pid) WHERE datid IS NULL) AS sender
   ON sender.pid = physical.active_pid
 LEFT JOIN pg_catalog.pg_replication_slots AS slot ON slot.slot_name = %s
-WHERE sender.state IS NULL OR sender.state <> 'backup' AND sender.replay_lsn IS NOT NULL
+WHERE (sender.state IS NULL OR sender.state <> 'backup' AND sender.replay_lsn IS NOT NULL)
+  AND coalesce(physical.slot_name::text, sender.application_name, '')
+      NOT IN ('wal_proposer_slot', 'walproposer')
 
 -- name: copy
 -- Runs on a standby. The columns that are read as JSON exist from versions 16 and 17.

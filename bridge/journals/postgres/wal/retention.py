@@ -16,7 +16,6 @@ from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.db.timelines import has_standbys
 from bridge.journals.postgres.wal.seal import WalSeal
 from bridge.journals.postgres.wal.senders import FlushLimit, end_holder
 from bridge.journals.postgres.wal.slot import (
@@ -40,9 +39,9 @@ __all__ = ["KEPT_BYTES", "WalRetention"]
 KEPT_BYTES = 16_777_216
 """WAL that is retained before the cursor, so that a starting relay can see the latest events."""
 
-KEPT_S = 60.0
-"""How long that margin is retained at most, if standbys synchronize the slot. A standby's copy is
-usable only once the slot has passed the point where it was made, which 16 MiB may delay for days.
+KEPT_S = 30.0
+"""How long that margin is retained at most. A quiet server takes days to write 16 MiB. A slot that
+stands still so long keeps its last burst, leaves a standby's copy unusable, and is dropped by Neon.
 """
 
 _URGENT_KEPT_S = 2.0
@@ -121,8 +120,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
                 keep_alive(self._connected(), names)
-        kept = 0 if self._is_synchronized(now) else self._kept
-        return PurgeCheckpoint("", "") if now.flushed - (now.confirmed or 0) > kept else None
+        return PurgeCheckpoint("", "") if now.flushed > (now.confirmed or 0) else None
 
     def release(
         self, _checkpoint: PurgeCheckpoint, cursor: Cursor, _parked: Sequence[ParkedEntity], /
@@ -138,13 +136,11 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
 
     def purge(self) -> bool:
         names, now = self._query_slot()
-        lsn = self._published - self._kept
+        lsn = max(self._published - self._kept, self._published_before(self._kept_s))
         hurries = self._wait.is_urgent and (now.retained or 0) <= _BACKLOG_BYTES
         if hurries:
             lsn = max(lsn, self._published_before(min(self._kept_s, _URGENT_KEPT_S)))
             log_running_transactions(self._url, f"{self._label} standby")
-        elif self._is_synchronized(now):
-            lsn = max(lsn, self._published_before(self._kept_s))
         if lsn <= (now.confirmed or 0):
             return False
         if self._holder is not None:
@@ -194,10 +190,6 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
     def _allowed(self, lsn: int) -> int | None:
         with self._errors():
             return self._limit.allowed(self._connected(), lsn)
-
-    def _is_synchronized(self, now: SlotStatus) -> bool:
-        with self._errors():
-            return bool(now.failover) and has_standbys(self._connected())
 
     def _query_slot(self) -> tuple[WalNames, SlotStatus]:
         with self._errors():

@@ -7,6 +7,7 @@ import pytest
 
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.wal.retention import WalRetention
+from bridge.journals.postgres.wal.standby_copies import followers_of
 from bridge.journals.postgres.wal.standby_wait import StandbyWait, log_running_transactions
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, keys
@@ -45,6 +46,37 @@ def test_a_held_slot_is_active_and_follows_the_cursor(database_url):
         assert _slot(shop, confirmed) == published
         retention.close()
         wait_until(lambda: not _slot(shop, "active"), 30, "the slot is free")
+
+
+@pytest.mark.extended
+def test_the_slots_of_a_quiet_server_follow_by_time(database_url):
+    with closing(Shop(database_url, TABLE)) as shop:
+        reading = caught_up(shop)
+        retention = WalRetention(SqlTarget((APP, NAME), shop.url, TABLE), kept_s=0.2)
+        shop.close_later(retention).hold()
+        oldest = (
+            "SELECT min(restart_lsn - '0/0') FROM pg_replication_slots"
+            " WHERE database = current_database()"
+        )
+        published = reading.cursor.position.lsn
+
+        def have_followed():
+            shop.run("CHECKPOINT")
+            reading.poll()
+            assert retention.checkpoint() is not None
+            _release(retention, reading.cursor)
+            return shop.run(oldest)[0][0] > published
+
+        wait_until(have_followed, 60, "the slot and its copy pass the published WAL")
+
+
+def test_the_wal_proposer_of_neon_is_no_standby(database_url):
+    with psycopg.connect(database_url, autocommit=True) as conn:
+        for slot, is_listed in [("wal_proposer_slot", False), ("absent_standby", True)]:
+            conn.execute("SELECT pg_create_physical_replication_slot(%s)", [slot])
+            names = [one.name for one in followers_of(conn, "bridge")]
+            conn.execute("SELECT pg_drop_replication_slot(%s)", [slot])
+            assert (slot in names) == is_listed
 
 
 def test_a_holder_that_was_disconnected_holds_again_and_yields_to_uninstall(database_url):
