@@ -37,6 +37,9 @@ HEARTBEAT_S = 10
 _GONE = 1236
 _ACCESS_DENIED = frozenset({1045, 1227})
 
+_NO_TRANSACTION = "00000000-0000-0000-0000-000000000001:1"
+"""Stands for MySQL's empty GTID set, with which the library would start at the current file."""
+
 
 def _server_id() -> int:
     """Return a server id for the dump; the server disconnects an earlier reader with the same id.
@@ -78,7 +81,7 @@ class BinlogStream:
             connection_settings=_settings(url, silence.limit_s),
             server_id=_server_id(),
             is_mariadb=is_mariadb,
-            auto_position=str(state),
+            auto_position=str(state) or ("" if is_mariadb else _NO_TRANSACTION),
             blocking=True,
             slave_heartbeat=HEARTBEAT_S,
             enable_logging=False,

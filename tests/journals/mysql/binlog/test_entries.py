@@ -64,6 +64,21 @@ def test_prepared_rows_are_read_at_their_commit(journal, monkeypatch, limits, re
     assert found == [*(("xa", n) for n in (1, 2, 3, 4)), ("p", 2)]
 
 
+def test_prepared_rows_are_found_in_the_first_file_of_a_log(request, logging_mysql):
+    logging_mysql.reset_log()
+    journal = request.getfixturevalue("journal")
+    reading = Reading(journal)
+    with closing(Client(journal.url)) as client:
+        for statement in _prepare("x", _insert("xa", 1)):
+            client.execute(statement)
+        journal.commit(("p", 1))
+        reading.poll()
+        logging_mysql.run("FLUSH BINARY LOGS")
+        client.execute("XA COMMIT 'x'")
+    reading.restart()
+    assert keys(reading.poll()) == [("xa", 1)]
+
+
 def test_a_commit_of_purged_rows_stops_the_reader(journal, logging_mysql):
     reading = Reading(journal)
     with closing(Client(journal.url)) as client:
