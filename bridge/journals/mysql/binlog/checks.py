@@ -13,10 +13,10 @@ from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlC
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.ports.findings import Finding, error
+from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.log_silence import LogSilence
 
-__all__ = ["check_dump", "check_log", "log_privileges"]
+__all__ = ["check_dump", "check_log", "check_retention", "log_privileges"]
 
 _NEEDED = {
     "log_bin": ("ON", "there is no binary log"),
@@ -44,6 +44,9 @@ _TEXT_TYPES = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", 
 _SCALAR_TYPES = {"bit", "date", "datetime", "decimal", "double", "timestamp", "uuid"}
 _DECODED_TYPES = frozenset({*_TEXT_TYPES, *BINARY_TYPES, *INTEGER_TYPES, *_SCALAR_TYPES, "json"})
 _GRANT = "grant it on *.*, or name the relay's user with `bridge init --relay-role`"
+
+_DAY_S = 86_400
+_DENIED_OR_MISSING = (1044, 1142, 1146)
 
 
 def log_privileges(session: MysqlSession) -> tuple[str, str]:
@@ -80,6 +83,26 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
         end_now(session)
     except SetupError as e:
         yield error(e.what, e.hint or "")
+
+
+def check_retention(session: MysqlSession) -> Iterator[Finding]:
+    """Warn if the server purges its binary log within a day; RDS has its own setting for that."""
+    settings: dict[str, str] = dict(session.rows(load("binlog", "settings")))
+    risk = "the binary log is kept for less than a day, and a longer stop of the relays loses it"
+    query = load("binlog", "rds_retention")
+    if session.refusal(query, _DENIED_OR_MISSING) is None:
+        for (hours,) in session.rows(query):
+            if int(hours or 0) * 3_600 < _DAY_S:
+                hint = "run `CALL mysql.rds_set_configuration('binlog retention hours', 168)`"
+                yield warning(f"binlog retention hours is {hours or 'NULL'}: {risk}", hint)
+    elif "/rdsdbbin/" in settings.get("basedir", ""):
+        what = "RDS keeps no binary log by default, and this user may not read that setting"
+        yield warning(what, "grant it SELECT on mysql.rds_configuration")
+    elif settings.get("binlog_expire_logs_auto_purge") != "OFF":
+        seconds = int(settings.get("binlog_expire_logs_seconds", 0))
+        if 0 < seconds < _DAY_S:
+            hint = f"set it to 604800 {_WHERE}"
+            yield warning(f"binlog_expire_logs_seconds is {seconds}: {risk}", hint)
 
 
 def check_dump(session: MysqlSession, url: str, table: MysqlTable) -> Iterator[Finding]:

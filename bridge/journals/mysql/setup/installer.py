@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.journals.mysql.binlog.checks import check_dump
+from bridge.journals.mysql.binlog.checks import check_dump, check_retention
 from bridge.journals.mysql.binlog.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import engine_of
@@ -106,6 +106,7 @@ class MysqlInstaller(Installer):
                 found += tuple(self._check_temporary_tables(session))
                 if self._table.reader:
                     found += tuple(check_dump(session, self._url, self._table))
+                    found += tuple(check_retention(session))
             definer = Definer(session, self._table, Triggers(session, self._table))
             return Inspection((*found, *definer.findings()))
 

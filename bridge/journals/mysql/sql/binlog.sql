@@ -3,7 +3,11 @@
 -- name: settings
 SHOW GLOBAL VARIABLES WHERE variable_name IN (
   'log_bin', 'binlog_format', 'binlog_row_image', 'binlog_row_metadata', 'sync_binlog',
-  'innodb_flush_log_at_trx_commit', 'gtid_mode', 'binlog_order_commits')
+  'innodb_flush_log_at_trx_commit', 'gtid_mode', 'binlog_order_commits', 'basedir',
+  'binlog_expire_logs_seconds', 'binlog_expire_logs_auto_purge')
+
+-- name: rds_retention
+SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'
 
 -- name: extent_mariadb
 -- Returns the executed GTIDs, the purged GTIDs, and whether GTIDs are enabled.
