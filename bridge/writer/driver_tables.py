@@ -16,6 +16,7 @@ from sqlalchemy.util import await_only
 
 from bridge.errors import ConfigError
 from bridge.writer.encoding import EventRow
+from bridge.writer.port import HAS_SNAPSHOT_ISOLATION, WITHOUT_SNAPSHOT_ISOLATION
 from bridge.writer.tables import bridge_events, json_text
 
 __all__ = ["AsyncpgTable", "DjangoTable", "PsycopgTable"]
@@ -83,7 +84,12 @@ class _DriverTable(ABC):
 
     def advance_counter(self, count: int) -> int | None:
         counter = self._table("bridge_counter")
-        self._fetch(f"UPDATE {counter} SET last = last + {self._parameter(1)}", count)
+        update = f"UPDATE {counter} SET last = last + {self._parameter(1)}"
+        if getattr(self._connection, "mysql_is_mariadb", False) and self._fetch(
+            HAS_SNAPSHOT_ISOLATION
+        ):
+            update = WITHOUT_SNAPSHOT_ISOLATION + update
+        self._fetch(update, count)
         found = self._fetch(f"SELECT last FROM {counter}")
         return int(found[0][0]) if found else None
 

@@ -6,7 +6,13 @@ from typing import Protocol
 
 from bridge.writer.encoding import EventRow
 
-__all__ = ["EventTable"]
+__all__ = ["HAS_SNAPSHOT_ISOLATION", "WITHOUT_SNAPSHOT_ISOLATION", "EventTable"]
+
+HAS_SNAPSHOT_ISOLATION = "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'"
+WITHOUT_SNAPSHOT_ISOLATION = "SET STATEMENT innodb_snapshot_isolation = OFF FOR "
+"""Precedes the counter's UPDATE on MariaDB. With that setting, the default from 11.6.2, it would
+roll back the caller's transaction whenever another writer has committed since its first read.
+"""
 
 
 class EventTable(Protocol):

@@ -1,17 +1,29 @@
 """`bridge_events` through a connection of SQLAlchemy, on any dialect."""
 
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, cast
 
 from sqlalchemy import Connection, CursorResult, Executable, false, func, insert, select, update
-from sqlalchemy.exc import IntegrityError
+from sqlalchemy.exc import DBAPIError, IntegrityError, OperationalError
+from sqlalchemy.ext.compiler import compiles
+from sqlalchemy.sql import Update, text
 
 from bridge.errors import ConfigError
 from bridge.writer.encoding import EventRow
+from bridge.writer.port import HAS_SNAPSHOT_ISOLATION, WITHOUT_SNAPSHOT_ISOLATION
 from bridge.writer.tables import bridge_counter, bridge_events, counted_events
 
 __all__ = ["SqlAlchemyTable", "head_of"]
+
+
+class _UpdateOfLatest(Update):
+    inherit_cache = True
+
+
+@compiles(_UpdateOfLatest)
+def _compile(statement: Update, compiler: Any, **options: Any) -> str:
+    return f"{WITHOUT_SNAPSHOT_ISOLATION}{compiler.visit_update(statement, **options)}"
 
 
 def head_of(connection: Connection, persistence_id: str, options: dict[str, Any]) -> int:
@@ -64,12 +76,23 @@ class SqlAlchemyTable:
         )
         return cast(list[EventRow], self._execute(statement).mappings().all())
 
-    def savepoint(self) -> AbstractContextManager[object]:
-        return self._connection.begin_nested()
+    @contextmanager
+    def savepoint(self) -> Iterator[object]:
+        with self._connection.begin_nested() as savepoint:
+            try:
+                yield None
+            except OperationalError:
+                with suppress(DBAPIError):  # the transaction is lost, and the first error says why
+                    savepoint.rollback()
+                raise
 
     def advance_counter(self, count: int) -> int | None:
         last = bridge_counter.c.last
-        self._execute(update(bridge_counter).values(last=last + count))
+        is_mariadb = getattr(self._connection.dialect, "is_mariadb", False)
+        isolates = is_mariadb and self._execute(text(HAS_SNAPSHOT_ISOLATION)).first()
+        self._execute(
+            (_UpdateOfLatest if isolates else Update)(bridge_counter).values(last=last + count)
+        )
         highest: int | None = self._execute(select(last)).scalar_one_or_none()
         return highest
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.services.maven import cache_folder
 
-__all__ = ["CondaPackage"]
+__all__ = ["CondaPackage", "public_cache"]
 
 _CLIENTS = ("micromamba", "mamba", "conda")
 _INSTALL_LIMIT_S = 900
@@ -47,7 +47,7 @@ class CondaPackage:
     @property
     def _done(self) -> Path:
         """Marks a complete environment, which cannot be renamed: its programs know their paths."""
-        root = _PUBLIC_CACHE if self.public and os.geteuid() == 0 else cache_folder()
+        root = public_cache() if self.public else cache_folder()
         return root / self.name / self.version / "done"
 
     def _install(self, prefix: Path) -> None:
@@ -66,6 +66,11 @@ class CondaPackage:
         if done.returncode != 0:
             raise RuntimeError(f"{wanted} could not be installed:\n{done.stdout}{done.stderr}")
         self._done.touch()
+
+
+def public_cache() -> Path:
+    """Return a folder for downloads that a server's own user can read."""
+    return _PUBLIC_CACHE if os.geteuid() == 0 else cache_folder()
 
 
 def _client() -> str | None:

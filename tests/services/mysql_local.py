@@ -8,11 +8,19 @@ from functools import cache
 from pathlib import Path
 
 from tests.services.conda import CondaPackage
+from tests.services.debian_mariadb import unpacked_mariadb
 from tests.services.mysql import MysqlServer, local_url
 from tests.services.ports import reserve_port
 from tests.services.processes import ProcessRunner, prepare, scratch_folder
 
-__all__ = ["MYSQL", "find_mariadb", "local_mariadb", "local_mysql", "mariadb_settings"]
+__all__ = [
+    "MYSQL",
+    "find_mariadb",
+    "local_mariadb",
+    "local_mysql",
+    "mariadb_settings",
+    "newer_mariadb",
+]
 
 MYSQL = CondaPackage("mysql-server", os.environ.get("BRIDGE_TEST_MYSQL_VERSION", "8.4"))
 
@@ -48,15 +56,24 @@ def find_mariadb() -> Path | None:
     return Path(found) if found and shutil.which("mariadb-install-db") else None
 
 
-def local_mariadb(binary: Path, settings: Mapping[str, str] | None = None) -> MysqlServer:
+def newer_mariadb(version: str, settings: Mapping[str, str] | None = None) -> MysqlServer:
+    """A started server from the packages of a newer Debian release."""
+    base = unpacked_mariadb(version)
+    return local_mariadb(base / "sbin" / "mariadbd", settings, base)
+
+
+def local_mariadb(
+    binary: Path, settings: Mapping[str, str] | None = None, base: Path | None = None
+) -> MysqlServer:
     """A started server with a data folder of its own, from locally installed binaries."""
     user = "mysql" if os.geteuid() == 0 else None  # the server refuses to run as root
     port = reserve_port()
     folder = scratch_folder("mariadb", owner=user)
     # Ignore the machine's own configuration: it may belong to a server in use.
-    common = ["--no-defaults", *_folder_options(folder)]
+    common = ["--no-defaults", *_folder_options(folder), *([f"--basedir={base}"] if base else [])]
     install = ["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve"]
-    prepare(["mariadb-install-db", *common, *install], folder, user)
+    tool = f"{base}/bin/mariadb-install-db" if base else "mariadb-install-db"
+    prepare([tool, *common, *install], folder, user)
     command = [str(binary), *common, f"--socket={folder / 'socket'}"]
     runner = ProcessRunner(
         [*command, *mariadb_settings(port.number, settings)], folder, signal.SIGTERM, user

@@ -20,7 +20,13 @@ from tests.services.kafka import KafkaBroker, KafkaFactory, local_kafka
 from tests.services.kafka_jars import KAFKA_VERSION, kafka_tools_missing
 from tests.services.maven import ServerJars
 from tests.services.mysql import MysqlFactory, MysqlServer
-from tests.services.mysql_local import MYSQL, find_mariadb, local_mariadb, local_mysql
+from tests.services.mysql_local import (
+    MYSQL,
+    find_mariadb,
+    local_mariadb,
+    local_mysql,
+    newer_mariadb,
+)
 from tests.services.postgres import (
     PostgresFactory,
     PostgresServer,
@@ -130,6 +136,8 @@ def _own_mysql() -> Choice[MysqlFactory]:
 
 
 def _own_mariadb() -> Choice[MysqlFactory]:
+    if version := os.environ.get("BRIDGE_TEST_MARIADB_VERSION"):
+        return Choice(f"{version} from Debian", partial(newer_mariadb, version))
     if docker_answers():
         return Choice("Docker", docker_mariadb)
     binary = find_mariadb()

@@ -26,6 +26,7 @@ _TOOLS = (
     "testcontainers",
 )
 _QUICK_START = ("tests/versions",)
+_WRITER_TESTS = ("tests/writer/test_append_concurrent.py", "tests/writer/test_append_counted.py")
 # These reach the libraries that the quick start does not use, or uses only in part.
 _LIBRARY_TESTS = (
     "tests/cli",
@@ -50,11 +51,12 @@ class _Versions:
     mysql: str
     kafka: str
     lowest_libraries: bool
+    mariadb: str = ""  # the installed one
 
 
 _SETS = {
     "oldest": _Versions("3.11", "13", "8.0.22", "3.6.2", lowest_libraries=True),
-    "newest": _Versions("3.13", "18", "9.6", KAFKA_VERSION, lowest_libraries=False),
+    "newest": _Versions("3.13", "18", "9.6", KAFKA_VERSION, lowest_libraries=False, mariadb="11.8"),
 }
 
 
@@ -85,9 +87,11 @@ def _run(name, arguments):
         "BRIDGE_TEST_FORK": "1",
         "BRIDGE_TEST_POSTGRES_VERSION": versions.postgres,
         "BRIDGE_TEST_MYSQL_VERSION": versions.mysql,
+        "BRIDGE_TEST_MARIADB_VERSION": versions.mariadb,
         "BRIDGE_TEST_KAFKA_VERSION": versions.kafka,
     }
-    tests = arguments or [*_QUICK_START, *(_LIBRARY_TESTS if versions.lowest_libraries else ())]
+    further = _LIBRARY_TESTS if versions.lowest_libraries else _WRITER_TESTS
+    tests = arguments or [*_QUICK_START, *further]
     # Old libraries use what Python or their own dependencies have deprecated since.
     options = ["-n", "2", "--dist", "loadgroup", "-W", "ignore::DeprecationWarning"]
     options += ["-m", "not slow"]

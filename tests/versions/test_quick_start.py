@@ -36,7 +36,7 @@ def quick_start(tmp_path, app, database_url, kafka, capsys):
         _bridge(shop, "init")
         _bridge(shop, "check", "--connect")
         for first in (0, _ORDERS // 2):  # the second relay continues from a cursor
-            _append(url, range(first, first + _ORDERS // 2))
+            _append(url, range(first, first + _ORDERS // 2), counted=ordering == "counter")
             shop.relay()
         assert shop.status()["lag"]["rows"] == 0
         assert _bridge(shop, "verify", "--json").json["records"] == _ORDERS
@@ -59,12 +59,12 @@ def _engine(url):
     return create_engine(re.sub("^mysql:", "mysql+pymysql:", url))
 
 
-def _append(url, numbers):
+def _append(url, numbers, *, counted):
     engine = _engine(url)
     with engine.begin() as tx:
         for number in numbers:
             placed = Event(type="OrderPlaced", payload={"total": number}, tags=["orders"])
-            append(tx, f"order-{number}", [placed], expected_sequence_nr=0)
+            append(tx, f"order-{number}", [placed], expected_sequence_nr=0, counted=counted)
     engine.dispose()
 
 
@@ -96,6 +96,11 @@ def test_on_postgresql(quick_start, database_url, ordering):
 @pytest.mark.parametrize("ordering", ["gaps", "binlog"])
 def test_on_mysql(quick_start, mysql_database, ordering):
     quick_start(mysql_database("mysql", **READABLE_LOG), ordering)
+
+
+@pytest.mark.parametrize("ordering", ["gaps", "binlog", "counter"])
+def test_on_mariadb(quick_start, mysql_database, ordering):
+    quick_start(mysql_database("mariadb", **READABLE_LOG), ordering)
 
 
 def test_on_sqlite(quick_start, tmp_path):

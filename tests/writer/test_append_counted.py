@@ -2,16 +2,18 @@
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
 
 import pytest
+from sqlalchemy import event
 from sqlalchemy.exc import DBAPIError
 
 from bridge.errors import ConfigError
 from bridge.writer import Event, SequenceConflictError, append
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.generic.subject import CountedSubject
+from tests.writer.test_other_drivers import django_connection
 
 pytestmark = pytest.mark.servers
 
@@ -67,3 +69,46 @@ def test_a_counter_without_its_row_is_named(journal: CountedSubject) -> None:
     journal.run("DELETE FROM bridge_counter")
     with journal.engine.connect() as connection, pytest.raises(ConfigError, match="bridge init"):
         append(connection, "p", [_EVENT], expected_sequence_nr=0, counted=True)
+
+
+@pytest.mark.parametrize("journal", ["mariadb"], indirect=True)
+@pytest.mark.parametrize("library", ["sqlalchemy", "django"])
+def test_snapshot_isolation_does_not_apply_to_the_counter(journal, library):
+    journal.run("CREATE TABLE orders (id int)")
+    with ExitStack() as stack:
+        if library == "django":
+            opened = django_connection(journal, isolation_level="repeatable read")
+            first, atomic = stack.enter_context(opened)
+            stack.enter_context(atomic())
+            execute = first.cursor().execute
+        else:
+            first = stack.enter_context(journal.engine.begin())
+            execute = first.exec_driver_sql
+        execute("SET innodb_snapshot_isolation = ON")
+        execute("INSERT INTO orders VALUES (7)")
+        execute("SELECT * FROM orders")
+        with journal.engine.begin() as second:
+            append(second, "b", [_EVENT], expected_sequence_nr=0, counted=True)
+        with pytest.raises(SequenceConflictError):
+            append(first, "b", [_EVENT], expected_sequence_nr=0, counted=True)
+        append(first, "a", [_EVENT], expected_sequence_nr=0, counted=True)
+        execute("INSERT INTO orders VALUES (@@innodb_snapshot_isolation)")
+    assert keys(Reading(journal).poll()) == [("b", 1), ("a", 1)]
+    with journal.engine.connect() as connection:
+        assert connection.exec_driver_sql("SELECT id FROM orders").scalars().all() == [7, 1]
+
+
+@pytest.mark.parametrize("journal", ["mariadb"], indirect=True)
+def test_an_error_that_ends_the_transaction_reaches_the_caller(journal):
+    def isolated(_connection, _cursor, statement, values, *_):
+        return statement.replace("isolation = OFF", "isolation = ON"), values
+
+    with journal.engine.connect() as first:
+        event.listen(first, "before_cursor_execute", isolated, retval=True)
+        first.exec_driver_sql("SELECT * FROM bridge_counter")
+        with journal.engine.begin() as second:
+            append(second, "b", [_EVENT], expected_sequence_nr=0, counted=True)
+        with pytest.raises(DBAPIError, match="1020"):
+            append(first, "a", [_EVENT], expected_sequence_nr=0, counted=True)
+        first.rollback()
+        assert append(first, "a", [_EVENT], expected_sequence_nr=0, counted=True) == 1
