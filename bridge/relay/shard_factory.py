@@ -86,11 +86,13 @@ class ReshardingStep:
     Attributes:
         until: the position to stop at; None for the end of the journal.
         row_filter: drops records that the topics already have.
+        marks_late: an event that is out of order is marked, whatever ``on_inversion`` says.
     """
 
     change: Resharding
     until: Position | None = None
     row_filter: RowFilter | None = None
+    marks_late: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -393,6 +395,8 @@ class KafkaShardFactory:
             resharding=None if self._step is None else self._step.change,
             routing=routing_of(self._config, self._journal),
         )
+        if self._step is not None and self._step.marks_late:
+            settings = replace(settings, on_inversion="late")
         # Commit the position after filtered rows at once, as an idle relay eventually would.
         if self._step is not None and self._step.row_filter is not None:
             return replace(settings, idle_commit_ms=0)

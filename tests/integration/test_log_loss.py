@@ -163,6 +163,10 @@ def test_a_new_backfill_drops_no_deleted_event_that_the_log_still_has(outbox):
     _append(outbox, 3, 4)
     outbox.sql("DELETE FROM events WHERE sequence_nr = 3")
     outbox.bridge.call("init")
+    if not outbox.mysql:  # the slot is kept
+        outbox.bridge.call(*_REANCHOR)
+        assert _marked(outbox) == [(1, False), (2, False), (4, False), (3, True)]
+        return
     assert "would drop 1 events" in _refused(outbox, *_REANCHOR)
     outbox.drain()
     assert outbox.values() == {"a": [1, 2, 3, 4]}

@@ -96,6 +96,10 @@ class Installer(Protocol):
         """Count those of `only_in_log` that a re-anchoring would not read."""
         return 0
 
+    def renew_backfill(self) -> None:
+        """Prepare the backfill for cursors that a re-anchoring has just reset."""
+        return
+
     def deleted_from_backfill(self, after: int) -> int:  # noqa: ARG002
         """Count the rows that `install` listed with numbers above `after`, and that are gone."""
         return 0

@@ -55,6 +55,8 @@ class Reanchorer(CursorReset):
         BridgeError: the database or the brokers cannot be read.
     """
 
+    _marks_late = True  # rows that a trigger has missed overtake older copies that still wait
+
     def __init__(
         self,
         config: Config,
@@ -142,8 +144,6 @@ class Reanchorer(CursorReset):
         if self._unseen() or self._skips_rows():
             notes |= given_up_note(LossCause.REANCHOR, time.time_ns() // 1_000_000)
         self._begin(notes)
-        if self._reads_log:
-            self._context.open_installer().accept_log_gap()
         if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
             self.close()
             self._comparison = self._compare()
@@ -167,6 +167,12 @@ class Reanchorer(CursorReset):
         if isinstance(installer := self._context.open_installer(), RelistsRows):
             slowest = furthest_behind(self._cursors)
             installer.relist_rows(slowest.position if slowest else None)
+
+    def _after_reset(self) -> None:
+        if self._reads_log:
+            installer = self._context.open_installer()
+            installer.renew_backfill()
+            installer.accept_log_gap()
 
     def _unseen(self) -> list[str]:
         """Describe the events that this re-anchoring cannot read."""

@@ -42,6 +42,7 @@ class CursorReset:
     """
 
     _obeys_start = True
+    _marks_late = False
 
     def __init__(self, config: Config, journal: str, *, needs_old_rows: bool = True) -> None:
         context = JournalContext(config, journal, brokers_of(config), needs_old_rows=needs_old_rows)
@@ -60,6 +61,9 @@ class CursorReset:
     def _prepare(self) -> None:
         """Prepare the database before the start point is determined."""
 
+    def _after_reset(self) -> None:
+        """Prepare the database once no cursor has its old position."""
+
     def _begin(self, notes: Mapping[str, bytes]) -> None:
         """Reset and flag every cursor. The notes are committed with the first."""
         config, journal = self._context.config, self._context.name
@@ -67,6 +71,7 @@ class CursorReset:
         ensure_internal_topics(self._context.topics, config, journal, self._shards)
         for shard in range(self._shards):
             self._commit(shard, self._mark(shard), self._note_records(shard, notes))
+        self._after_reset()
         # Reset the outbox's purge checkpoint, now that no cursor needs purged rows.
         with closing(self._open(writes_checkpoint=True)) as reader:
             reader.attach(None)
@@ -75,7 +80,7 @@ class CursorReset:
         change = self._start.cursor.resharding
         if change is None:
             raise ValueError("the start cursor must be marked as re-anchoring")
-        step = ReshardingStep(change, row_filter=row_filter)
+        step = ReshardingStep(change, row_filter=row_filter, marks_late=self._marks_late)
         role = RelayRole(self._owner, self._shards, until_caught_up=True, step=step)
         factory = KafkaShardFactory(
             self._context.config, self._context.name, self._context.brokers, role, ThreadRuntime()

@@ -121,6 +121,12 @@ class SameHistoryReanchorer:
 
     def _check(self) -> None:
         """Check every cursor against the database."""
+        topics = [topic for cursor in self._cursors for topic in cursor.topics]
+        found = self._context.topics.facts(sorted({topic.name for topic in topics}))
+        for topic in topics:
+            if topic.name not in found or found[topic.name].topic_id != topic.topic_id:
+                what = f"topic {topic.name} was deleted or recreated, so it may lack events"
+                raise OperatorError(what, _COMPARE, code="topic-changed")
         with closing(self._open(0)) as journal:
             for cursor in self._cursors:
                 if cursor.resharding is not None:

@@ -32,6 +32,7 @@ from bridge.journals.mysql.binlog.reader import LogReader, open_log
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
 from bridge.journals.mysql.binlog.rows import UnreadableError
 from bridge.journals.mysql.binlog.start import (
+    STOPPED_AT,
     discard_start,
     require_same_start,
     start_position,
@@ -225,7 +226,8 @@ class BinlogJournal:
             self._begin_numbered(live, live.numbering, position)
             return ()  # each number is new, so the dedupe window needs no keys
         if isinstance(position, BinlogPosition):
-            return live.log.begin(position, live.began)
+            with self._requesting_start(live.session, position, (GoneError,)):
+                return live.log.begin(position, live.began)
         if isinstance(position, BackfillPosition) and self._writes_checkpoint:
             require_same_start(live.session, self._reader, self._shard, position, str(live.began))
             live.log.check(BinlogPosition(live.began))
@@ -263,6 +265,8 @@ class BinlogJournal:
                 numbering = numbering_of(session, self._reader)
                 if numbering is not None and last_number(position) >= numbering.last:
                     request_start(session, self._reader, e.what)
+                elif isinstance(e, GoneError) and isinstance(position, BinlogPosition):
+                    self._state.put(session, STOPPED_AT, str(position.taken))
             raise
 
     def _read_log(self, live: _Open, position: BinlogPosition) -> Page:

@@ -52,7 +52,7 @@ ABANDONED = "binlog_given_up"
 """Key of the reason why the log cannot be read from the start position."""
 
 STOPPED_AT = "binlog_stopped_at"
-"""Key of the GTIDs that a reader had read when it met an unreadable entry."""
+"""Key of the GTIDs that a reader had read when it met an unreadable entry or a purged log."""
 
 RESET = "the binary log was reset"
 PURGED = "the server no longer has that part of the binary log"
@@ -77,7 +77,7 @@ def discard_start(
 def renew_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
     """Set a new start, unless everything after an earlier start can still be read.
 
-    It is now, unless that would leave out deleted events after an unreadable entry.
+    It is now, unless that would leave out deleted events after an unreadable or purged part.
     """
     reader = table.reader or ("", "")
     began, state = start_position(session, reader), read_state(session, *reader)
@@ -95,6 +95,8 @@ def renew_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlSt
         record_gap(session, reader, Gap(why, end_now(session)))
     elif began is not None:
         record_gap(session, reader, Gap(PURGED, oldest_retained(session)))
+    if stopped is not None and (oldest := oldest_retained(session)).covers(stopped):
+        stopped = oldest
     if stopped is not None and (was_reset or not _has_deleted(session, url, table, sql, stopped)):
         stopped = None
     forget(session, reader)

@@ -154,6 +154,9 @@ WHERE {bounds} AND tableoid = {oid}::oid
 LIMIT 1
 
 -- name: is_published
+{tree}
+SELECT FROM tree WHERE oid = {oid}::oid
+UNION ALL
 SELECT FROM pg_catalog.pg_publication AS p
 JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
 WHERE p.pubname = {slot} AND r.prrelid = {oid}::oid
@@ -243,6 +246,9 @@ CREATE_REPLICATION_SLOT {slot_id} LOGICAL pgoutput EXPORT_SNAPSHOT
 
 -- name: create_failover_slot
 CREATE_REPLICATION_SLOT {slot_id} LOGICAL pgoutput (SNAPSHOT 'export', FAILOVER)
+
+-- name: export_snapshot
+CREATE_REPLICATION_SLOT {temporary_id} TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT
 
 -- name: enable_failover
 ALTER_REPLICATION_SLOT {slot_id} (FAILOVER)

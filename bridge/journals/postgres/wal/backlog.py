@@ -30,22 +30,26 @@ T = TypeVar("T")
 
 
 def pending_rows(
-    url: str, label: str, table: JournalTable, position: Position | None
+    url: str, label: str, table: JournalTable, position: Position | None, before: int | None = None
 ) -> Iterator[list[LoggedKey]]:
     """Yield the keys of the events after a position, in blocks that may be empty.
 
     Args:
         position: None or a backfill position means all events after the backfill.
+        before: read up to this LSN whatever the slot has, even if it lacks rows.
 
     Raises:
         OperatorError: some of that WAL is no longer available.
     """
-    return _pending(url, label, table, position, WalRowConverter.keys, _BLOCK)
+    return _pending(url, label, table, position, WalRowConverter.keys, _BLOCK, before)
 
 
-def pending_digests(url: str, table: JournalTable, position: Position) -> Iterator[list[str]]:
+def pending_digests(
+    url: str, table: JournalTable, position: Position, before: int | None = None
+) -> Iterator[list[str]]:
     """Do as `pending_rows`, but yield the digests of events without sequence numbers."""
-    return _pending(url, "bridge install", table, position, WalRowConverter.digests, _WHOLE_VALUES)
+    digests = WalRowConverter.digests
+    return _pending(url, "bridge install", table, position, digests, _WHOLE_VALUES, before)
 
 
 def _pending(
@@ -55,6 +59,7 @@ def _pending(
     position: Position | None,
     convert: Callable[[WalRowConverter, Sequence[WalRow]], T],
     limits: PageLimits,
+    before: int | None,
 ) -> Iterator[T]:
     with (
         database_errors(f"reading the write-ahead log for journal {table.display_name}"),
@@ -63,8 +68,8 @@ def _pending(
         table = located(conn, table)
         names, slot = require_slot(conn, table)
         start = position if isinstance(position, WalPosition) else WalPosition(slot.began)
-        now = slot_status(conn, names)
-        require_retained(table.display_name, slot, now, start)
+        if before is None:
+            require_retained(table.display_name, slot, slot_status(conn, names), start)
         barrier = DurabilityBarrier(0)
         barrier.wait_for_current(conn)
         until = slot_status(conn, names).flushed
@@ -82,8 +87,11 @@ def _pending(
         with closing(reader):
             reader.begin(start, start.lsn)
             # If the slot advanced before it was copied, the server has skipped rows silently.
-            require_retained(table.display_name, slot, slot_status(conn, names), start)
+            if before is None:
+                require_retained(table.display_name, slot, slot_status(conn, names), start)
             reached = False
             while not reached:
                 rows, _, reached = reader.read(until)
-                yield convert(events, rows)
+                yield convert(
+                    events, [row for row in rows if not before or row.sort_key[0] < before]
+                )

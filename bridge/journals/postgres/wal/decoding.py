@@ -12,7 +12,6 @@ from psycopg import Connection, sql
 
 from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.core.model.losses import LossCause
-from bridge.errors import OperatorError
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import is_member_name, is_table_name
 from bridge.journals.postgres.wal.member_watch import warn_of_renamed
@@ -300,9 +299,7 @@ class Decoder:
         return left_out
 
     def _checked_plan(self, relation: RelationMessage) -> _Plan:
-        if not self._table.is_pattern:
-            self._require_journal(relation)
-        elif not self._is_member(relation):
+        if not (self._is_member if self._table.is_pattern else self._is_journal)(relation):
             self._plans[relation.oid] = _FOREIGN
             return _FOREIGN
         return self._plan(relation)
@@ -371,15 +368,11 @@ class Decoder:
             return None
         return f"when rows were written its column {name} had the type {logged}"
 
-    def _require_journal(self, relation: RelationMessage) -> None:
+    def _is_journal(self, relation: RelationMessage) -> bool:
+        """The slot may have rows of a table that was swapped out, or published by mistake."""
         statement = self._names.statement("is_published", oid=sql.Literal(relation.oid))
-        if not self._conn.execute(statement.encode()).fetchall():
-            raise OperatorError(
-                f"journal {self._table.display_name}: its publication {self._names.slot} was "
-                "changed, and sends rows of another table",
-                "drop the publication, then run `bridge init` and `bridge cursors reanchor`",
-                code="log-lost",
-            )
+        had_its_name = table_name(relation) == f"{self._table.schema}.{self._table.table}"
+        return had_its_name or bool(self._conn.execute(statement.encode()).fetchall())
 
 
 def table_name(relation: RelationMessage) -> str:

@@ -74,11 +74,11 @@ class WalInstaller(PostgresInstaller):
             if _is_intact(conn, self._table, names):
                 slot = failover_statements(conn, names)
             else:
-                slot = slot_statements(names, conn.info.server_version)
+                slot = slot_statements(conn, names)
             return (*base, *_tables(names, relay_role), *slot)
 
     def install(self, relay_role: str | None) -> None:
-        """Keep an intact slot, and recreate any other."""
+        """Leave an intact slot alone. Any other gets a new publication and a new backfill."""
         with self._with_slot(placed) as (conn, names):
             self._require_replication(conn)
             unfit = tables_of(conn, names).problem(self._table.display_name)
@@ -94,8 +94,9 @@ class WalInstaller(PostgresInstaller):
             else:
                 _record_gap(conn, names)
                 create_publication(conn, names)
-                create_slot(conn, self._url, names, self._start)
+                # First, because nothing else stops an older cursor on a slot that is kept.
                 conn.execute(names.statement("forget_witnesses").encode())
+                create_slot(conn, self._url, names, self._start)
                 for risk in check_unlisted(conn, names):
                     _log.warning("install_warning", what=risk.what, hint=risk.hint)
             if self._table.is_pattern:
@@ -139,14 +140,12 @@ class WalInstaller(PostgresInstaller):
                 return sum(map(len, blocks))
             return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
 
-    def skipped_by_new_cursor(self, position: Position | None) -> int:
-        """A new backfill recreates a slot that has advanced, unless the relay numbers events."""
+    def renew_backfill(self) -> None:
+        """List the table again if the slot has advanced; a reader would recreate the slot."""
         with self._with_slot() as (conn, names):
             slot, now = recorded(conn, names), slot_status(conn, names)
-        if self._table.numbers_events or slot is None or (now.confirmed or 0) <= slot.began:
-            return 0
-        is_ahead = isinstance(position, WalPosition) and position.lsn > now.flushed
-        return 0 if is_ahead else self.only_in_log(position)
+            if slot and (now.confirmed or 0) > slot.began and not self._table.numbers_events:
+                create_slot(conn, self._url, names, self._start)
 
     def deleted_from_backfill(self, after: int) -> int:
         with self._with_slot() as (conn, _):

@@ -29,6 +29,7 @@ from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.kept_slot import OVERTAKEN_KEY
 from bridge.journals.postgres.wal.member_watch import MemberWatch
 from bridge.journals.postgres.wal.originals import WalOriginals, logged_originals
 from bridge.journals.postgres.wal.publication_watch import TableWatch
@@ -44,13 +45,14 @@ from bridge.journals.postgres.wal.slot import (
     commit_state,
     keep_alive,
     numbering_of,
+    read_state,
     require_retained,
     require_slot,
     require_undamaged,
     slot_status,
 )
 from bridge.journals.postgres.wal.slot_copy import SlotCopy
-from bridge.journals.postgres.wal.slot_creation import create_slot
+from bridge.journals.postgres.wal.slot_creation import create_slot, drop_slot
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.journals.postgres.wal.unfit_tables import rows_of_members
 from bridge.journals.postgres.wal.unlisted_tables import for_backfill, unlisted_rows
@@ -181,6 +183,7 @@ class WalJournal(PostgresReader):
                 queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
                 slot = replace(slot, began=now.flushed)
             elif cursor is None:
+                drop_slot(conn, names)  # a restored cursor would skip the new backfill's rows
                 slot = create_slot(conn, self._url, names, self._start)
         rows = WalRowConverter(
             conn, self._table, names, self._queries, self._limits, receipts=self._renews
@@ -217,8 +220,9 @@ class WalJournal(PostgresReader):
         )
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
         originals = WalOriginals(self._url, self._label, names, self._limits)
+        overtaken = int(read_state(conn, names, OVERTAKEN_KEY) or 0)
         return _Session(
-            conn, names, slot, pages, rows, decoder, reader, originals, numbering, watch
+            conn, names, slot, pages, rows, decoder, reader, originals, numbering, watch, overtaken
         )
 
     def _first_position(self, session: "_Session") -> Position:
@@ -305,6 +309,11 @@ class WalJournal(PostgresReader):
             self._query_silence.caught_up()
         wait = partial(self._await_row, session)
         page = Page(rows, position, end, reached, log=str(log), repeated=repeated, wait=wait)
+        if position.lsn < session.overtaken_before:
+            earlier = {row.sort_key for row in found if row.sort_key[0] < session.overtaken_before}
+            page = replace(
+                page, late={RowKey(*row[:2]) for row in rows if row.place[:2] in earlier}
+            )
         if not self._table.numbers_events:
             return page
         return replace(counted(page), originals=partial(logged_originals, session.decoder, found))
@@ -369,6 +378,7 @@ class _Session:
     originals: WalOriginals
     numbering: Numbering | None
     watch: _Watch | None
+    overtaken_before: int
     at: WalPosition | None = None
     arrived: int | None = None
     copy: SlotCopy | None = None

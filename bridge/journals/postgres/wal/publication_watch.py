@@ -40,8 +40,8 @@ class Tables(NamedTuple):
         if self.unlogged is not None:
             return error(
                 f"{display_name}: rows of {self.unlogged} are not in the write-ahead log",
-                "ALTER TABLE … SET LOGGED, or detach it; if it holds events, also drop the "
-                "replication slot, and run `bridge init` and `bridge cursors reanchor`",
+                "ALTER TABLE … SET LOGGED, or detach it; then run `bridge init`, and "
+                "`bridge cursors reanchor` if it holds events",
             )
         return None
 
@@ -67,7 +67,7 @@ def _entries(partitions: list[Any]) -> str:
 class TableWatch:
     """Records in `bridge_state` that rows were missed, so that undoing the cause does not hide it.
 
-    `look` then reports the slot as damaged, until `bridge init` replaces it.
+    `look` then reports the slot as damaged, until `bridge init` lists a new backfill.
     """
 
     def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:

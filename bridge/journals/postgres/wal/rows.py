@@ -312,9 +312,9 @@ class WalRowConverter:
     def _unreadable(self, problem: str) -> UnfitRowsError:
         error = UnfitRowsError(
             f"journal {self._table.display_name}: {problem}",
-            "make `columns` name them as they were until these rows are published; or drop the "
-            f"replication slot {self._names.slot}, then run `bridge init` and "
-            "`bridge cursors reanchor`",
+            "make `columns` name them as they were until these rows are published. If that is "
+            "impossible, give up the waiting events of deleted rows: drop the replication slot "
+            f"{self._names.slot}, then run `bridge init` and `bridge cursors reanchor`",
             code="log-unreadable",
         )
         error.problem = problem

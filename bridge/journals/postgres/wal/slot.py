@@ -50,8 +50,8 @@ __all__ = [
 _FILE = "wal"
 _OWN_XMIN = re.compile(r"((?:^|,)\d+):\d+")  # the second field of each entry in `Slot.publication`
 _RECREATE = (
-    "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
-    "publishes the events written meanwhile, unless their rows were deleted"
+    "run `bridge init`, which keeps a slot that can be read, and then `bridge cursors reanchor`, "
+    "which publishes the events that the table or the slot still has"
 )
 PUBLICATION_KEY = "publication_version"
 SEALED_KEY = "sealed"
@@ -151,6 +151,7 @@ class WalNames:
             "published": _published(table),
             "table_text": sql.Literal(read.as_string(None)),
             "slot_id": sql.Identifier(slot),
+            "temporary_id": sql.Identifier(f"{slot}_t"),
             "slot": sql.Literal(slot),
             "seal_id": sql.Identifier(self.seal),
             "seal": sql.Literal(self.seal),
@@ -296,7 +297,8 @@ def _is_publication_changed(slot: Slot, now: SlotStatus) -> bool:
 
 def remedy(now: SlotStatus) -> str:
     """Return the hint for a slot's `damage`."""
-    return SEALED_HINT if now.is_sealed else _RECREATE
+    first = "make that table logged; " if "SET LOGGED" in (now.lost or "") else ""
+    return SEALED_HINT if now.is_sealed else first + _RECREATE
 
 
 def require_undamaged(display_name: str, slot: Slot, now: SlotStatus) -> None:

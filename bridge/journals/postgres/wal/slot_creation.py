@@ -16,11 +16,14 @@ from psycopg import Connection, sql
 from bridge.core.model.positions import WalPosition
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import MARKS_KEY
+from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import STATE_TABLE
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.wal.backlog import pending_digests
+from bridge.journals.postgres.wal.kept_slot import OVERTAKEN_KEY, resume_slot
 from bridge.journals.postgres.wal.lockout import lockout_statement
 from bridge.journals.postgres.wal.publication_watch import partitions_entry
 from bridge.journals.postgres.wal.slot import (
@@ -29,6 +32,7 @@ from bridge.journals.postgres.wal.slot import (
     WalNames,
     numbering_of,
     read_state,
+    recorded,
     require_slot,
     slot_status,
     write_state,
@@ -61,13 +65,16 @@ _END_IT = "end it (pg_stat_activity and pg_prepared_xacts show it) or wait, then
 _FAILOVER_SLOTS = 170_000
 """The first server version whose standbys can synchronize a slot."""
 
+_KEEP = "export_snapshot"
 _DROP = ("free_slot", "drop_slot")
-_PUBLICATION = (*_DROP, "drop_publication", "create_publication")
+_PUBLICATION = ("drop_publication", "create_publication")
 
 
-def slot_statements(names: WalNames, server_version: int) -> tuple[str, ...]:
+def slot_statements(conn: Connection[Any], names: WalNames) -> tuple[str, ...]:
     """Return the statements that `create_publication` and `create_slot` execute."""
-    first = tuple(map(names.statement, (*_PUBLICATION, _creation(server_version), "forget_before")))
+    creation = _creation(conn, names)
+    drops = () if creation == _KEEP else _DROP
+    first = tuple(map(names.statement, (*_PUBLICATION, *drops, creation, "forget_before")))
     if not names.table.numbers_events:
         return (*first, names.statement("note_before"))
     rows = sql.SQL(names.statement("backfill_rows", floor=sql.SQL("$2")))
@@ -84,8 +91,9 @@ def removal_statements(names: WalNames) -> tuple[str, ...]:
 
 def create_publication(conn: Connection[Any], names: WalNames) -> None:
     """Recreate the publication, which must precede the slot; the role must own the table."""
-    for statement in _PUBLICATION:
-        conn.execute(names.statement(statement).encode())
+    with conn.transaction():  # no slot can be read past a row that was written without it
+        for statement in _PUBLICATION:
+            conn.execute(names.statement(statement).encode())
 
 
 def drop_slot(conn: Connection[Any], names: WalNames) -> None:
@@ -95,7 +103,7 @@ def drop_slot(conn: Connection[Any], names: WalNames) -> None:
 
 
 def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) -> Slot:
-    """Recreate the slot; writers are not blocked.
+    """List a new backfill, and create the slot unless it can be read; writers are not blocked.
 
     Args:
         conn: autocommit connection; its role may replicate.
@@ -104,15 +112,14 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
     Raises:
         SetupError: a transaction that was open did not end in time.
     """
-    drop_slot(conn, names)
+    if (creation := _creation(conn, names)) != _KEEP:
+        drop_slot(conn, names)
     partitions = partitions_entry(conn, names)  # the slot's snapshot sees at least their rows
     versions = versions_entry(conn, names)
     with closing(connect(url, "bridge install", replication=True)) as walsender:
         walsender.execute(f"SET lock_timeout = '{OPEN_TRANSACTION_TIMEOUT_S}s'")
         try:
-            created = walsender.execute(
-                names.statement(_creation(conn.info.server_version)).encode()
-            ).fetchone()
+            created = walsender.execute(names.statement(creation).encode()).fetchone()
         except psycopg.errors.LockNotAvailable as e:
             raise SetupError(
                 "a replication slot begins only when each transaction that is open in the server "
@@ -126,19 +133,25 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
         _, consistent_point, snapshot, *_ = created
         try:
             numbering = _note_before(conn, names, snapshot, start)
+            walsender.close()  # frees a temporary slot
+            listed_at = lsn(consistent_point)
+            began = resume_slot(conn, url, names, listed_at) if creation == _KEEP else listed_at
+            has_backfill = conn.execute(names.statement("has_backfill").encode()).rowcount
             now = slot_status(conn, names)
-            slot = Slot(names.slot, lsn(consistent_point), now.publication or "")
+            slot = Slot(names.slot, began, now.publication or "")
             with conn.transaction():
                 write_state(conn, names, "slot", slot.text)
                 write_state(conn, names, PUBLICATION_KEY, now.version or "")
                 if numbering is not None:
                     write_state(conn, names, NUMBERING_KEY, numbering.text)
+                write_state(conn, names, OVERTAKEN_KEY, str(listed_at if has_backfill else 0))
                 write_state(conn, names, "partitions", partitions)
                 write_state(conn, names, VERSIONS_KEY, versions)
                 conn.execute(names.statement("forget_lost").encode())
         except BaseException:
             conn.rollback()
-            conn.execute(names.statement("drop_slot").encode())  # it would retain WAL forever
+            if creation != _KEEP:
+                conn.execute(names.statement("drop_slot").encode())  # it would retain WAL forever
             raise
     return slot
 
@@ -179,8 +192,11 @@ def enable_failover(conn: Connection[Any], url: str, names: WalNames) -> None:
                 walsender.execute(statement.encode())
 
 
-def _creation(server_version: int) -> str:
-    return "create_failover_slot" if server_version >= _FAILOVER_SLOTS else "create_slot"
+def _creation(conn: Connection[Any], names: WalNames) -> str:
+    is_recorded = catalog.relation(conn, names.table.home, STATE_TABLE) and recorded(conn, names)
+    if is_recorded and slot_status(conn, names).kept not in (None, "lost"):
+        return _KEEP
+    return "create_failover_slot" if conn.info.server_version >= _FAILOVER_SLOTS else "create_slot"
 
 
 def _note_before(

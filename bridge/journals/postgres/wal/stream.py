@@ -21,12 +21,17 @@ from bridge.journals.postgres.wal.pgoutput import Message, parse, status_update
 from bridge.journals.shared.log_silence import LogSilence
 from bridge.journals.shared.sockets import is_readable
 
-__all__ = ["WalStream"]
+__all__ = ["NoPublicationError", "WalStream"]
 
 _REPLY_S = 1.0
 """How often a busy reader shows that it is alive, for the server's `wal_sender_timeout`."""
 
 _START_POLL_S = 1.0
+_UNDEFINED_OBJECT = b"42704"
+
+
+class NoPublicationError(UnavailableError):
+    """A row was written while the publication did not exist; the next attach names that cause."""
 
 
 class WalStream:
@@ -106,7 +111,11 @@ class WalStream:
                     raise
             if size < 0:
                 found = self._pg.get_result()
-                raise self._ended(found.error_message if found else b"")
+                error = self._ended(found.error_message if found else b"")
+                state = found and found.error_field(psycopg.pq.DiagnosticField.SQLSTATE)
+                if state == _UNDEFINED_OBJECT:
+                    raise NoPublicationError(error.what, code=error.code)
+                raise error
             if (message := parse(data)) is not None:
                 return message
 

@@ -46,11 +46,11 @@ class Events(PostgresSubject):
     def publication(self) -> str:
         return str(self.run("SELECT pubname FROM pg_publication")[0][0])
 
-    def assert_init_recovers(self) -> None:
+    def assert_init_recovers(self, *deleted: tuple[str, int]) -> None:
         self.installer().install(None)
         assert self.installer().inspect().errors == ()
         stored = self.run("SELECT id, nr FROM ev")
-        assert sorted(keys(Reading(self).poll())) == sorted(stored)
+        assert sorted(keys(Reading(self).poll())) == sorted([*stored, *deleted])
 
 
 Create = Callable[..., Events]
@@ -350,7 +350,7 @@ def test_hidden_rows_stop_the_relay_until_init(create: Create, kind: str) -> Non
         with pytest.raises(OperatorError, match=message):
             attempt()
     assert events.installer().inspect().errors
-    events.assert_init_recovers()
+    events.assert_init_recovers(*([("p", 1)] if kind == "only deletes" else []))
 
 
 _WRITE = "INSERT INTO ev (id, nr, body, tag, at) VALUES ('p', 2, '2', 'a', 'epoch')"
