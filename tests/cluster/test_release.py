@@ -14,6 +14,7 @@ from tests.chart.values_schema import CHART
 from tests.cluster.load import audit, consume, writing
 from tests.cluster.namespace import CommandError
 from tests.docs.pages import code_blocks
+from tests.integration.outbox_stage import OutboxStage
 from tests.integration.standby import copy_by_dump
 from tests.waiting import wait_until
 
@@ -79,6 +80,10 @@ def settled(namespace, component, count):
 
 def uninstall(namespace):
     namespace.helm("uninstall", "--wait")
+    require_no_objects(namespace)
+
+
+def require_no_objects(namespace):
     kinds = "deployments,jobs,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies"
     assert namespace.kubectl("get", kinds, "-l", "app.kubernetes.io/instance", "-o", "name") == ""
     wait_until(
@@ -365,6 +370,44 @@ def test_the_readme_installs_and_the_job_reanchors_and_changes_the_routing(
         print(f"\n{report}{len(events)} events in two topics: {found}")
     assert found == CLEAN
     uninstall(namespace)
+
+
+def test_the_steps_to_remove_bridge_leave_no_slot(
+    app, namespace, database_url, pod_database, pod_brokers, kafka, tmp_path
+):
+    """The owner is no superuser, so it cannot take the slot from a relay."""
+    stage = OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    for role in ("shop", "reader"):
+        stage.sql(f"CREATE ROLE {role} LOGIN REPLICATION PASSWORD 'secret'")
+        namespace.create_secret(role, url=f"postgresql://{role}:secret@{pod_database}")
+    database = urlsplit(database_url).path[1:]
+    stage.sql(f'ALTER DATABASE "{database}" OWNER TO shop', "ALTER TABLE outbox OWNER TO shop")
+    journal = {"layout": "debezium-outbox", "ordering": "wal"}
+    as_owner = {"urlFile": "/etc/bridge/secrets/shop/url", "relayRole": "reader"}
+    values = {
+        "config": {
+            "app": app,
+            "kafka": {"bootstrap_servers": pod_brokers},
+            "journals": {"orders": journal | {"url_file": "/etc/bridge/secrets/reader/url"}},
+            "topics": {"name": "{app}.{tag}"},
+        },
+        "secretMounts": ["reader"],
+        "init": {"enabled": True, "secretMounts": ["shop"], "journals": {"orders": as_owner}},
+    }
+    namespace.deploy(values, *WAIT)
+    stage.write("a", 1, delete=True)
+    slots = "SELECT 1 FROM pg_replication_slots WHERE database = current_database()"
+    held = f"{slots} AND active AND NOT temporary"
+    wait_until(lambda: stage.records() and stage.sql(held), 120, "a relay publishes")
+
+    *_, log = map(namespace.shell, _commands(DEPLOY, "maintenance.args=uninstall"))
+    assert log.rstrip().endswith("uninstalled"), log
+    for line in _commands(DEPLOY, "helm uninstall"):
+        namespace.shell(line)
+    assert stage.sql(slots) == stage.sql("SELECT 1 FROM pg_publication") == []
+    assert stage.sql("SELECT 1 FROM pg_class WHERE starts_with(relname, 'bridge')") == []
+    require_no_objects(namespace)
 
 
 def test_the_audit_sees_each_kind_of_fault():
