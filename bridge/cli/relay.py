@@ -9,6 +9,7 @@ from bridge.cli.lifecycle_log import log_start, logged_end
 from bridge.cli.options import journal_option
 from bridge.cli.signals import StopRequest
 from bridge.cli.state import CliState, pass_state
+from bridge.errors import BridgeError
 
 if TYPE_CHECKING:
     from bridge.config import Config
@@ -28,6 +29,7 @@ __all__ = ["relay"]
 @pass_state
 def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
     """Publish a journal's events until SIGTERM or SIGINT."""
+    from bridge.relay.hints import complete_hint
     from bridge.relay.process.memory_tuning import tune_relay
 
     stop = StopRequest()
@@ -35,10 +37,14 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
     tune_relay()
     with logged_end():
         name = state.journal(journal)
-        if until_caught_up:
-            _catch_up(state.config, name, stop)
-        else:
-            _serve(state, name, stop)
+        try:
+            if until_caught_up:
+                _catch_up(state.config, name, stop)
+            else:
+                _serve(state, name, stop)
+        except BridgeError as error:
+            complete_hint(error, state.config, name)
+            raise
 
 
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:

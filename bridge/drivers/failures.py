@@ -38,7 +38,8 @@ _HINTS: Final[Mapping[Refusal, str]] = {
     "database-host": "the host name does not resolve: correct it in the URL",
     "database-unknown": "it does not exist: correct the database in the URL, or create it",
     "database-privilege": (
-        "a privilege is missing: grant it, or run `bridge init` as a user that may grant it"
+        "a privilege is missing: grant it; on PostgreSQL or MySQL, run `bridge init --relay-role "
+        "ROLE` as a user that may grant it"
     ),
 }
 

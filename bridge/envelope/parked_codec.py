@@ -231,7 +231,7 @@ class ParkedLedger:
             case b"discarded" if (number := rest.rpartition(b"/")[2]).isdigit():
                 pid = rest[: -len(number) - 1]
                 _put(self.discarded, (persistence_id_text(pid), int(number)), request)
-            case _:
+            case _ if value is not None:
                 raise _unknown_key(key)
 
     def _apply_chunk(self, key: ParkingKey, first: int, value: bytes | None) -> None:

@@ -205,7 +205,8 @@ def test_the_reason_code_does_not_depend_on_the_reason(reason: str, code: str | 
 @pytest.mark.parametrize("key", [None, b"", b"other/x", b"discarded/x/y"])
 def test_a_foreign_key_needs_an_operator(key: bytes | None) -> None:
     with pytest.raises(OperatorError):
-        ParkedLedger().apply(key, None)
+        ParkedLedger().apply(key, b"value")
+    ParkedLedger().apply_all([(key, b"value"), (key, None)])  # the hint's tombstone
 
 
 @pytest.mark.parametrize("value", [b"", b"garbage", encode_entity(_change("x").after)[:-3]])  # type: ignore[arg-type]

@@ -83,7 +83,8 @@ def reanchor_origin(
     raise OperatorError(
         f"journal {journal} has `start: now` ({known.origin}), a position that database "
         f"{found.system} does not know",
-        "after `pg_upgrade` add --same-history; else delete the journal's topics and start over",
+        "after `pg_upgrade` add --same-history. Otherwise, or if that is refused, set `start: "
+        "beginning` to publish what the topics lack, old events included",
         code="reanchor-refused",
     )
 

@@ -106,14 +106,12 @@ def unfinished(journal: str, change: Resharding) -> OperatorError:
     """Return the error for a journal whose cursors are in the middle of a change."""
     if change.reanchors:
         what = "the re-anchoring of its cursors, or its cut-over,"
-        commands = "`bridge cursors reanchor` or `bridge cut-over`"
+        hint = "run `bridge cursors reanchor` again. If it was a cut-over, run `bridge cut-over`"
     else:
         what = f"the change from {change.before} to {change.after} shards"
-        commands = f"`bridge cursors reshard --shards {change.after}`"
+        hint = f"run `bridge cursors reshard --shards {change.after}` again"
     return OperatorError(
-        f"journal {journal}: {what} is not finished",
-        f"run {commands} again",
-        code="change-unfinished",
+        f"journal {journal}: {what} is not finished", hint, code="change-unfinished"
     )
 
 

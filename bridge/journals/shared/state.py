@@ -114,8 +114,7 @@ class SqlState(StateTable[Conn]):
                 f"the outbox of journal {self.display_name} was purged beyond the cursor: {why}",
                 "the cursor topic was restored from an older state, or this app's checkpoint in "
                 "bridge_state was deleted; run `bridge cursors reanchor`, "
-                "which publishes the events that the topics lack and the journal still has; a "
-                "journal that started with `start: now` has to be reset",
+                "which publishes the events that the topics lack and the journal still has",
                 code="outbox-purged",
             )
 

@@ -42,7 +42,10 @@ REANCHOR = (
 )
 """The hint for a database that no longer matches the cursor."""
 
-_OR_UPGRADED = f"{REANCHOR}. After PostgreSQL's `pg_upgrade`, re-anchor with --same-history"
+_OR_UPGRADED = (
+    f"run `bridge init`, then {REANCHOR}. After PostgreSQL's `pg_upgrade`, run `bridge init` and "
+    "`bridge cursors reanchor --same-history` instead"
+)
 
 NO_TIMELINE = 0
 """The timeline of a server that does not show it. Its table's `identity` checks the cursor."""

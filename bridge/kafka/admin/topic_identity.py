@@ -96,7 +96,8 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
         raise OperatorError(
             f"topic {stored.name} was deleted and recreated: its id is {found.topic_id}, the "
             f"cursor knows {stored.topic_id}",
-            "run `bridge cursors reanchor`, which publishes what it lacks",
+            f"delete it unless it has {stored.partitions} partitions, and run `bridge cursors "
+            "reanchor`, which publishes what it lacks",
             code="topic-changed",
         )
     if found.partitions != stored.partitions:

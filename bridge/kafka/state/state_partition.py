@@ -81,7 +81,8 @@ class StatePartition:
             raise OperatorError(
                 f"{self.display_name} begins at offset {begin}: records of the relay were "
                 "deleted, and events would be published twice or never",
-                "restore the topic, with cleanup.policy=compact alone; or start over",
+                "restore the topic, with cleanup.policy=compact alone; or delete the journal's "
+                "topics, including the internal ones, and publish it again",
                 code="state-lost",
             )
         return end

@@ -24,6 +24,7 @@ from bridge.kafka.client.deadline import restore_waits, shorten_waits
 from bridge.kafka.factory import kafka_settings
 from bridge.logs import get_logger
 from bridge.relay.factory import process_name, slot_holder
+from bridge.relay.hints import complete_hint
 from bridge.relay.process.cut_off_watch import CutOffWatch
 from bridge.relay.process.gate import RelayGate
 from bridge.relay.process.instance import KAFKA_OUTAGES, Trouble
@@ -145,6 +146,7 @@ class RelaySupervisor:
             try:
                 return self._run_instance(create, reanchor)
             except BridgeError as error:
+                complete_hint(error, self.config, self.journal)
                 # Only exiting the process frees a stuck thread.
                 if error.code in ("shard-stalled", "internal"):
                     raise

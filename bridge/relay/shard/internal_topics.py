@@ -47,7 +47,7 @@ def ensure_heads_topic(
         raise SetupError(
             f"topic {facts.name} has {facts.partitions} partitions, which {shards} shards do not "
             "divide",
-            "`bridge cursors reshard` back to a number of shards that does",
+            "set relay.shards to an N that does, and run `bridge cursors reshard --shards N`",
             code="topic-settings",
         )
     return facts
@@ -67,7 +67,9 @@ def _ensure_compacted(
         raise SetupError(
             f"topic {name} has cleanup.policy={policy} and {facts.partitions} partitions, {what} "
             f"need `compact` and {shards}",
-            "set cleanup.policy=compact; `bridge cursors reshard` changes the number of shards",
+            f"run `bridge cursors reshard --shards {shards}`"
+            if policy == "compact"
+            else "set cleanup.policy=compact",
             code="topic-settings",
         )
     return facts

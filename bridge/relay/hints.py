@@ -1,0 +1,33 @@
+"""Complete a relay's hint with the flags and settings that depend on the configuration."""
+
+import re
+
+from bridge.config import Config
+from bridge.errors import BridgeError
+
+__all__ = ["complete_hint"]
+
+_REANCHOR = "`bridge cursors reanchor`"
+_FOR_ONE_JOURNAL = re.compile(
+    r"`(bridge (?:init|uninstall|relay|pause|resume|cut-over|cursors|topics)"
+    r"(?![^`]*--journal)[^`]*)`"
+)
+_IF_UNKNOWN = "If reanchor asks about old rows, add `--if-unknown publish` or `--if-unknown skip`"
+_IF_NO_START = "If reanchor refuses `start: now`, set `start: beginning` to publish old rows too"
+_IF_GAP = "If reanchor reports a gap in the log, add `--drop-events` to give up its deleted rows"
+
+
+def complete_hint(error: BridgeError, config: Config, name: str) -> None:
+    """Change the hint of an error of this journal; a second call changes nothing."""
+    journal, hint = config.journals[name], error.hint or ""
+    if _REANCHOR in hint and "--if-unknown" not in hint:
+        if journal.capabilities.numbers_events and error.code.startswith("log-"):
+            hint = hint.replace(_REANCHOR, "`bridge cursors reanchor --drop-events`")
+        elif journal.capabilities.reads_log:
+            hint += f". {_IF_GAP}"
+        if journal.start == "now" and not journal.capabilities.numbers_events:
+            hint += f". {_IF_NO_START}"
+        hint += f". {_IF_UNKNOWN}"
+    if len(config.journals) > 1:
+        hint = _FOR_ONE_JOURNAL.sub(rf"`\1 --journal {name}`", hint)
+    error.hint = hint or None

@@ -1,0 +1,1 @@
+"""Every hint with which a relay stops is followed word for word."""
