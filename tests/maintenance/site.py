@@ -83,6 +83,8 @@ class Site(OutboxStage):
             self.sql(f"CREATE USER {self.role}" + (" REPLICATION" if self.is_postgres else ""))
             self.init()
             self.start_relay()
+            if self._left_out:  # with a trigger, `start: now` is the moment of the first cursor
+                self.relay.wait(lambda: self.relay.lines("attached"), "the relay has started")
             self.start_writers()
             self.wait_for_traffic()
             yield self
