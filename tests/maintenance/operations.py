@@ -13,7 +13,7 @@ def statements(*texts):
 
 
 def _run(*command):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(command, capture_output=True, errors="replace", timeout=120, check=False)
     assert done.returncode == 0, f"{done.stdout[-2000:]}{done.stderr}"
     return done.stdout + done.stderr
 
@@ -92,7 +92,7 @@ def pg_upgrade(site, server):
     """Follow the manual. The new server has another port, and so needs a new relay."""
     site.stop_writers()
     site.wait_for_all()
-    site.tolerated.add("paused")
+    site.tolerated |= {"paused", "outbox_not_purged"}  # while it is sealed
     site.bridge.call("pause")
     site.bridge.call("cursors", "seal", "--yes")
     site.stop_relay()
@@ -127,7 +127,6 @@ def archive_partitions(site, _):
 
 def _percona(site, tool, *options):
     url = make_url(site.url)
-    site.administer("CREATE DATABASE IF NOT EXISTS percona")
     return _run(tool, "--no-version-check", *options, f"h={url.host},P={url.port},u={url.username}")
 
 
@@ -138,7 +137,12 @@ def pt_table_checksum(site, _):
 
 
 def pt_heartbeat(site, _):
-    options = ("--update", "--create-table", "--run-time=1", "--interval=0.2", "--database=percona")
+    """Its optional columns need SHOW MASTER STATUS, which MySQL 8.4 lacks."""
+    site.administer(
+        "CREATE DATABASE IF NOT EXISTS percona",
+        "CREATE TABLE IF NOT EXISTS percona.heartbeat (ts varchar(26), server_id int PRIMARY KEY)",
+    )
+    options = ("--update", "--run-time=1", "--interval=0.2", "--database=percona")
     _percona(site, "pt-heartbeat", *options, "--set-vars=binlog_format=STATEMENT")
 
 

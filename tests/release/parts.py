@@ -16,6 +16,7 @@ LONG_FILES = (
     "tests/hostile/test_hostile.py",
     "tests/hostile/test_stores.py",
     "tests/journals/test_plans.py",
+    "tests/maintenance/test_databases.py",
     "tests/soak/test_reconnects.py",
 )
 """Cut by test, because one worker runs a whole file, and these would not fit into a part."""
