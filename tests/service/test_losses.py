@@ -15,7 +15,7 @@ def outbox(request, tmp_path, kafka, app, product):
 
 
 def _install(outbox, **settings):
-    outbox.configure_for(columns={"sent": None}, **settings)
+    outbox.configure_for(columns={"sent": None}, topics={"name": "{app}.{tag}"}, **settings)
     outbox.bridge.call("init")
     outbox.add("a")
 
@@ -53,7 +53,7 @@ def test_a_report_stays_until_it_is_acknowledged_and_the_next_one_is_open(outbox
 
         outbox.sql(_NO_TOPIC.format(key="b"))
         relay.wait_for_metric("bridge_loss_reported", 1, cause="rows_without_topic")
-    assert outbox.consumed() == outbox.written
+    assert outbox.verified() == {"compared": 1}
 
 
 @pytest.mark.slow
