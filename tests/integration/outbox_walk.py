@@ -165,7 +165,9 @@ class Walk:
         outbox.sql(truncate)
         for topic, key, body in rows:
             outbox.sql(f"INSERT INTO outbox ({names}) VALUES (:t, :k, :b)", t=topic, k=key, b=body)
-        assert '"keys_repeated"' in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+        said = outbox.bridge.end_of_run("relay", "--until-caught-up").err
+        assert '"keys_repeated"' in said
+        self._note(said)
         self._delete()  # to a new trigger they would be further events
 
     def _add_or_drop_column(self) -> None:
@@ -302,7 +304,7 @@ class Walk:
         self._obey("relay", "--until-caught-up")
 
     def _move_cursors(self) -> None:
-        """A relay that stops once it has caught up moves only the cursors of shards with rows."""
+        """A relay that stops once it has caught up moves no cursor unless it finds rows."""
         self._write(keys=list(_KEYS))
         self._catch_up()
 
