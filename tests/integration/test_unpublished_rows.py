@@ -43,6 +43,19 @@ def test_uninstall_waits_for_the_backfill_and_for_new_rows(outbox, log):
     assert outbox.bridge.call("uninstall") == "journal orders: uninstalled\n"
 
 
+@pytest.mark.slow
+@every_source
+def test_the_hint_of_uninstall_works_if_a_shard_has_no_rows_or_a_filter_drops_them(outbox, log):
+    outbox.add("a")
+    outbox.configure_for(log=log, topics={"exclude": ["other"]}, more={"relay": {"shards": 2}})
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    outbox.add("a", topic="other")
+    outbox.drain()
+    outbox.bridge.call("uninstall")
+
+
 @every_source
 def test_rows_that_were_never_to_be_published_do_not_hold_up_uninstall(outbox, log):
     outbox.add("a")

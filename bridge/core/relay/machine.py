@@ -525,7 +525,10 @@ class RelayMachine(Generic[R]):
         elif page.drained or page.stalled or page.rests:
             self._timers.nothing_read(now_ms)
         overdue = now_ms - self._committed_at_ms >= self._settings.pass_commit_ms
-        skipped_only = page.passed and not page.rows and overdue
+        # Lag, clean-up and `uninstall` go by the slowest cursor, so a run that ends leaves none
+        # behind. A resharding commits its end anyway.
+        ends = self._settings.until_caught_up and self._settings.resharding is None
+        skipped_only = page.passed and not page.rows and (overdue or ends)
         if self.accumulator.needs_cursor_move(page, settle=effect.settle) or skipped_only:
             self._note_log(page)
             self.accumulator.move_cursor(page.end)

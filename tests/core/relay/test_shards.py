@@ -42,6 +42,13 @@ def test_a_cursor_is_committed_after_skipping_rows_for_a_while() -> None:
     assert harness.sent == []
 
 
+def test_a_run_that_ends_commits_the_position_after_the_skipped_rows() -> None:
+    harness = Harness(shards=2, until_caught_up=True).start()
+    harness.answer(harness.expect(ReadPage), _passed(5, 5, drained=True))
+    assert harness.publish().batch.steps[-1].position == at(5)
+    assert harness.stopped().error is None
+
+
 def test_an_own_row_moves_the_cursor_past_all_skipped_rows() -> None:
     harness = Harness(shards=2).start()
     harness.answer(harness.expect(ReadPage), replace(page(row(7)), end=at(9), passed=3))
