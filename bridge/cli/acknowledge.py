@@ -5,17 +5,17 @@ import click
 from bridge.cli.options import journal_option
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
-from bridge.core.model.losses import LossCause
+from bridge.core.model.losses import BYPASSED_ROWS, LossCause
 
 __all__ = ["acknowledge"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
-_CAUSES = click.Choice(sorted(cause.key for cause in LossCause))
+_CAUSES = sorted([BYPASSED_ROWS, *(cause.key for cause in LossCause)])
 
 
 @click.command()
-@click.argument("causes", nargs=-1, type=_CAUSES, metavar="[CAUSE]...")
+@click.argument("causes", nargs=-1, type=click.Choice(_CAUSES), metavar="[CAUSE]...")
 @journal_option
 @pass_state
 def acknowledge(state: CliState, causes: tuple[str, ...], journal: str | None) -> None:
@@ -31,9 +31,10 @@ def acknowledge(state: CliState, causes: tuple[str, ...], journal: str | None) -
 
     name = state.journal(journal)
     context = JournalContext(state.config, name)
+    chosen = causes or _CAUSES
     reported = known_losses(context, context.ledger())
-    losses = {one: at_ms for one, at_ms in reported.items() if not causes or one.key in causes}
-    if not causes and accept_unseen_rows(context):
+    losses = {one: at_ms for one, at_ms in reported.items() if one.key in chosen}
+    if BYPASSED_ROWS in chosen and accept_unseen_rows(context):
         click.echo(f"journal {name}: acknowledged the rows that bypassed the trigger")
     elif not losses:
         click.echo(f"journal {name}: nothing to acknowledge")

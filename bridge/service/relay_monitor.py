@@ -12,7 +12,7 @@ from prometheus_client import Metric
 from bridge import __version__
 from bridge.core.clean_up import KeptBecause
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.losses import LossCause
+from bridge.core.model.losses import BYPASSED_ROWS, LossCause
 from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import BridgeError
 from bridge.journals.ports.health import SWITCHOVER_STATES
@@ -232,7 +232,7 @@ class RelayMonitor:
         yield single("unmatched_rows", "Rows that bypassed the trigger or were changed.", unmatched)
         if (losses := self._loss.losses) is not None:
             is_open = {cause.key: cause in losses for cause in LossCause}
-            is_open["bypassed_rows"] = bool(bypassed)  # a count, which ends with its rows
+            is_open[BYPASSED_ROWS] = bool(bypassed)
             yield gauge(
                 "bridge_loss_reported",
                 "1 from a report of lost or possibly lost events until it is acknowledged.",

@@ -2,8 +2,12 @@
 
 from collections.abc import Mapping
 from enum import Enum
+from typing import Final
 
-__all__ = ["LossCause", "Losses"]
+__all__ = ["BYPASSED_ROWS", "LossCause", "Losses"]
+
+BYPASSED_ROWS: Final = "bypassed_rows"
+"""The key of a further cause, which is counted in the journal and not stored."""
 
 
 class LossCause(Enum):
