@@ -65,14 +65,16 @@ class BrokerSurvey:
         self._admin: AdminClient | None = None
         self._cluster_id: str | None = None
         self._known: dict[int, str] = {}
+        self._cut_off = frozenset[str]()
 
     def learn_brokers(self) -> None:
         """Note the brokers while they are listed, over a connection that stays open."""
         admin, self._admin = self._admin, None
         try:
             if admin is None:
-                admin = self._client(self._settings.bootstrap_servers)
-            self._note(admin.list_topics(self._topic, _RESPONSE_S))
+                admin = self._client(",".join(self._settings.known_addresses))
+            if listed := self._note(admin.list_topics(self._topic, _RESPONSE_S)):
+                self._settings.remember(listed - self._cut_off)
         except (KafkaException, BridgeError):
             return
         self._admin = admin
@@ -86,7 +88,12 @@ class BrokerSurvey:
         responses |= self._ask(set(self._known.values()) - responses.keys())
         # A bootstrap address may be an alias or a load balancer.
         lists = {one: listed for one in self._known.values() if (listed := responses.get(one))}
-        return current_view(lists) if lists else None
+        if not lists:
+            return None
+        view = current_view(lists)
+        self._cut_off = view.cut_off
+        self._settings.remember(view.sound)
+        return view
 
     def _ask(self, addresses: Collection[str]) -> dict[str, frozenset[str]]:
         """Return the brokers that each address lists; none if it does not respond."""

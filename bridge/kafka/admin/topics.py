@@ -87,8 +87,7 @@ class KafkaTopics:
     """Topic administration; every call raises errors of :mod:`bridge.errors`."""
 
     def __init__(self, settings: KafkaSettings, defaults: TopicDefaults) -> None:
-        self._client = settings.administrator()
-        self._admin = create_client(settings.admin_class, self._client)
+        self._admin = create_client(settings.admin_class, settings.administrator())
         self._offsets = KafkaOffsets(settings)
         self._connection = settings
         self.defaults = defaults
@@ -297,7 +296,12 @@ class KafkaTopics:
             for call in calls:
                 responses |= retry_on_stale_metadata(partial(self._describe_configs, call))
         except KafkaException as e:
-            raise to_bridge_error(e, f"requesting {what}") from e
+            error, code = to_bridge_error(e, f"requesting {what}"), e.args[0].code()
+            is_refused = code >= KafkaError.UNKNOWN and code != KafkaError.REQUEST_TIMED_OUT
+            if apart and is_refused and not isinstance(error, AclError):
+                # Managed clusters hide their brokers' settings, each with another error code.
+                raise SetupError(error.what, "ask the cluster's operator for them") from e
+            raise error from e
         return {
             resource.name: {k: e.value for k, e in entries.items() if e.value is not None}
             for resource, entries in responses.items()
@@ -339,8 +343,9 @@ class KafkaTopics:
                 if e.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
                     # The client may keep waiting for a former controller; a new one looks it up
                     # again.
-                    self._admin = create_client(self._connection.admin_class, self._client)
-                    servers = self._connection.bootstrap_servers
+                    settings = self._connection
+                    self._admin = create_client(settings.admin_class, settings.administrator())
+                    servers = settings.bootstrap_servers
                     raise to_bridge_error(e, f"describing topic {name} on {servers}") from e
         return found
 

@@ -2,7 +2,7 @@
 
 import logging
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
@@ -33,8 +33,14 @@ POLL_INTERVAL_MS = 60_000
 READER_GROUP = "bridge-unused"
 """librdkafka requires a group id. Readers never join this group, and commit no offsets."""
 
+_CONNECT_MS = 4_000
+"""A client then tries the host's next address. Two silent ones fit into a request's time-out."""
+
 _QUEUE_KBYTES = 2_000_000
 _HUGE = 1_000_000_000
+
+_listed_brokers: dict[str, list[str]] = {}
+"""For each value of `bootstrap_servers`, the further brokers that the cluster has listed last."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,13 +69,24 @@ class KafkaSettings:
         servers = (one.strip().rpartition("://")[2] for one in self.bootstrap_servers.split(","))
         return [one if re.search(r":\d+$", one) else f"{one}:9092" for one in servers]
 
+    @property
+    def known_addresses(self) -> list[str]:
+        """The bootstrap servers, and the brokers that `remember` has added."""
+        return self.addresses + _listed_brokers.get(self.bootstrap_servers, [])
+
+    def remember(self, brokers: Iterable[str]) -> None:
+        """Let this process's new clients start from these too, as a bootstrap server may retire."""
+        _listed_brokers[self.bootstrap_servers] = sorted(set(brokers) - set(self.addresses))
+
     def client(self) -> dict[str, Any]:
         """Return the properties common to all clients."""
+        servers = [self.bootstrap_servers, *_listed_brokers.get(self.bootstrap_servers, [])]
         return {
             "client.id": "bridge",
             "log_level": 4,
+            "socket.connection.setup.timeout.ms": _CONNECT_MS,
             **self._login(),
-            "bootstrap.servers": self.bootstrap_servers,
+            "bootstrap.servers": ",".join(servers),
             "logger": logging.getLogger("bridge.kafka"),
             # Otherwise a metadata request would recreate a deleted topic with default settings.
             "allow.auto.create.topics": False,

@@ -1,0 +1,61 @@
+"""Brokers that hide their settings, retire, or leave a connection unanswered."""
+
+import re
+import struct
+
+import pytest
+
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
+from bridge.kafka.client.settings import KafkaSettings
+from tests.integration.conftest import LONG_SESSIONS
+from tests.integration.forwarder import Forwarder
+from tests.integration.proxy import Api, Proxy
+from tests.integration.stage import rows
+
+pytestmark = pytest.mark.extended
+
+_RESULT_FOR_BROKER = re.compile(rb"\0\0(?=(\0\0|\xff\xff)\x04\0\x011)")
+"""The error code in a DescribeConfigs response, before the message and the resource "broker 1"."""
+
+
+@pytest.mark.parametrize("code", [42, -1], ids=["invalid-request", "unknown-server-error"])
+def test_brokers_may_refuse_to_describe_their_settings(make_stage, kafka, code):
+    def refuse(api, frame):
+        if api != Api.DESCRIBE_CONFIGS:
+            return [frame]
+        return [_RESULT_FOR_BROKER.sub(struct.pack(">h", code), frame, count=1)]
+
+    with Proxy(kafka.bootstrap_servers) as proxy:
+        proxy.change_answers = refuse
+        stage = make_stage(relay_servers=proxy.address, more={"topics": {"replication_factor": -1}})
+        stage.append(rows("p", 3))
+        assert "the brokers hide their settings" in stage.bridge.call("check", "--connect")
+        stage.bridge.run("relay", "--until-caught-up")
+    stage.judge()
+
+
+@pytest.mark.parametrize("publisher", ["bulk", pytest.param("librdkafka", marks=pytest.mark.slow)])
+def test_a_relay_reconnects_without_its_bootstrap_server(make_stage, kafka, publisher):
+    with Proxy(kafka.bootstrap_servers) as broker:
+        host, port = broker.address.split(":")
+        with Forwarder(host, int(port)) as bootstrap:
+            more = {**LONG_SESSIONS, "kafka": {"publisher": publisher}}
+            stage = make_stage(relay_servers=f"{host}:{bootstrap.port}", more=more)
+            stage.append(rows("p", 1))
+            with stage.relay() as relay:
+                stage.wait_for(stage.stored(), 60)
+                bootstrap.cut()
+                broker.cut_connections()
+                broker.lose_answers(Api.PRODUCE, 1)
+                stage.append(rows("p", 1, start=2) + rows("q", 1, tags=["new"]))
+                stage.wait_for(stage.stored(), 90)
+                relay.check_alive()
+    stage.judge()
+
+
+def test_a_silent_connection_leaves_time_for_another(kafka, app):
+    with Proxy(kafka.bootstrap_servers) as proxy:
+        proxy.change_answers = lambda _, frame: [frame] if proxy.accepted > 1 else []
+        topics = KafkaTopics(KafkaSettings(proxy.address, {}), TopicDefaults(1, 1))
+        assert topics.facts([app]) == {}
