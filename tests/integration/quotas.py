@@ -2,8 +2,10 @@
 
 import socket
 import struct
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
-__all__ = ["lift_limit", "limit_producers"]
+__all__ = ["lift_limit", "limit_producers", "limited"]
 
 _ALTER_CLIENT_QUOTAS = 49
 _KEY = b"producer_byte_rate"
@@ -24,10 +26,21 @@ def lift_limit(broker: str) -> None:
     _alter(broker, 0.0, remove=True)
 
 
-def _alter(broker: str, value: float, *, remove: bool) -> None:
-    """AlterClientQuotas, version 0: one entity (the default client id), one operation."""
-    entity = struct.pack(">i", 1) + _string(b"client-id") + struct.pack(">h", -1)
-    operation = struct.pack(">i", 1) + _string(_KEY) + struct.pack(">d?", value, remove)
+@contextmanager
+def limited(broker: str, client: str, bytes_per_s: float) -> Iterator[None]:
+    """Limit the writes and the reads of one client id."""
+    with ExitStack() as quotas:
+        for key in (_KEY, b"consumer_byte_rate"):
+            _alter(broker, bytes_per_s, key, client, remove=False)
+            quotas.callback(_alter, broker, 0.0, key, client, remove=True)
+        yield
+
+
+def _alter(broker: str, value: float, key: bytes = _KEY, client: str = "", *, remove: bool) -> None:
+    """AlterClientQuotas, version 0: one entity (a client id, or the default), one operation."""
+    name = _string(client.encode()) if client else struct.pack(">h", -1)
+    entity = struct.pack(">i", 1) + _string(b"client-id") + name
+    operation = struct.pack(">i", 1) + _string(key) + struct.pack(">d?", value, remove)
     header = struct.pack(">hhi", _ALTER_CLIENT_QUOTAS, 0, 1) + _string(b"tests")
     request = header + struct.pack(">i", 1) + entity + operation + struct.pack(">?", False)
     host, port = broker.rsplit(":", 1)

@@ -111,9 +111,13 @@ class Accumulator(Generic[R]):
         """Requeue, at the front, the steps left over by a transaction that was cut short."""
         self._batcher.put_back(steps)
 
-    def committed(self, steps: Iterable[BatchStep[R]]) -> None:
+    def fit_quota(self) -> None:
+        """Shrink the transactions, after one has failed under a quota."""
+        self._batcher.fit_quota()
+
+    def committed(self, steps: Iterable[BatchStep[R]], *, throttled: bool = False) -> None:
         """Record that these steps are committed."""
-        self._batcher.committed()
+        self._batcher.committed(throttled=throttled)
         self._parking.committed(steps)
 
     def needs_cursor_move(self, page: PageRead[R], *, settle: bool) -> bool:

@@ -37,6 +37,11 @@ _GROWTH = 32
 enough on slow ones, where every oversized attempt costs a transaction time-out.
 """
 
+_QUOTA_BYTES = 262_144
+"""Enough to use up any quota that a full transaction exceeds. Halving alone would cost a time-out
+for each step down to here.
+"""
+
 _CHUNK_STEPS = 125
 """Steps in a chunk of the queue; few, because a chunk that crosses a limit is counted again."""
 
@@ -252,10 +257,14 @@ class Batcher(Generic[R]):
         """Requeue steps at the front, in order, after a transaction was cut short."""
         self._chunks.extendleft(reversed(self._counted(steps)))
 
-    def committed(self) -> None:
-        """Record that the last batch taken is committed."""
+    def fit_quota(self) -> None:
+        """Lower the limit on bytes at once."""
+        self.limits = replace(self.limits, max_bytes=min(self.limits.max_bytes, _QUOTA_BYTES))
+
+    def committed(self, *, throttled: bool = False) -> None:
+        """Record that the last batch taken is committed; limits do not grow under a quota."""
         self._taken = False
-        if self.limits != self._full:
+        if self.limits != self._full and not throttled:
             self.limits = self.limits.grown(self._full)
 
     def clear(self) -> None:

@@ -318,6 +318,7 @@ class Published:
 
     steps: int
     cursor: Cursor
+    throttled: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -333,6 +334,7 @@ class Failed:
 
     verdict: Verdict
     error: BridgeError
+    throttled: bool = False  # a quota of the brokers has delayed the transaction
 
 
 Outcome = (

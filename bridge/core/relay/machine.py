@@ -561,7 +561,7 @@ class RelayMachine(Generic[R]):
     def _published(self, effect: Publish[R], outcome: Published, now_ms: float) -> None:
         if not 0 < outcome.steps <= len(effect.batch.steps):
             raise IllegalOutcomeError(f"{outcome.steps} steps of {len(effect.batch.steps)}")
-        self.accumulator.committed(effect.batch.steps[: outcome.steps])
+        self.accumulator.committed(effect.batch.steps[: outcome.steps], throttled=outcome.throttled)
         self.accumulator.put_back(effect.batch.steps[outcome.steps :])
         identity = self._held_cursor().identity  # the witness may have been renewed meanwhile
         self.cursor = replace(outcome.cursor, identity=identity)
@@ -610,6 +610,8 @@ class RelayMachine(Generic[R]):
             self._stop_with(error)
             return
         self._pause(now_ms)
+        if outcome.throttled:
+            self.accumulator.fit_quota()
         if outcome.verdict is not Verdict.RETRY:
             # A stale cursor may have caused that error; if not, it will recur.
             self._error_unless_fenced = None

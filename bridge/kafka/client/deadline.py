@@ -7,6 +7,9 @@ __all__ = ["STOP_GRACE_S", "Deadline", "restore_waits", "shorten_waits"]
 STOP_GRACE_S = 5.0
 """How long a wait may still last after SIGTERM: a healthy broker commits well within it."""
 
+_MAX_EXCUSED_S = 300.0
+"""A broker throttles for ever the fetch of a batch that is larger than its whole quota window."""
+
 _stop_requests_s: list[float] = []
 
 
@@ -21,10 +24,15 @@ def restore_waits() -> None:
 
 
 class Deadline:
-    """A time limit that starts now."""
+    """A time limit that starts now.
+
+    Attributes:
+        excused_until_s: the time before this monotonic time does not count against the limit.
+    """
 
     def __init__(self, limit_s: float) -> None:
         self._limit_s = limit_s
+        self.excused_until_s = 0.0
         self._began_s = time.monotonic()
 
     def restart(self) -> None:
@@ -41,4 +49,5 @@ class Deadline:
         """Whether the limit, or the grace period after a stop request, has passed."""
         now_s = time.monotonic()
         stopped = (now_s - max(at, self._began_s) >= STOP_GRACE_S for at in _stop_requests_s[:1])
-        return now_s - self._began_s >= self._limit_s or any(stopped)
+        excused_s = min(max(0.0, self.excused_until_s - self._began_s), _MAX_EXCUSED_S)
+        return now_s - self._began_s >= self._limit_s + excused_s or any(stopped)

@@ -11,6 +11,7 @@ from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.client.throttling import Throttling
 
 __all__ = ["NO_END", "LogRecord", "OffsetRanges", "RangeReader", "SilenceLimit", "headers_of"]
 
@@ -51,7 +52,7 @@ class LogRecord(NamedTuple):
 
 
 class SilenceLimit(NamedTuple):
-    """How long a read may go without progress. A long log alone never exceeds it.
+    """How long a read may go without progress. A quota's pauses do not count.
 
     Attributes:
         error: builds the error from an unfinished partition, the offset reached in it, and its end.
@@ -92,6 +93,7 @@ class RangeReader:
         self._stop_at_eof = stop_at_eof
         self._bulk = bulk
         own = {**(_BULK_MEMORY if bulk else {}), **(properties or {})}
+        own["throttle_cb"] = self._throttling = Throttling()
         if not committed_only:
             own["isolation.level"] = "read_uncommitted"
         self._consumer = create_client(Consumer, settings.reader() | own)
@@ -146,6 +148,7 @@ class RangeReader:
                     if self._bulk:
                         self._consumer.incremental_unassign([TopicPartition(*tp)])
             yield found
+            wait.excused_until_s = self._throttling.until_s
             if found or len(unread) < unfinished:
                 wait.restart()
             elif self._limit is not None and wait.is_over():

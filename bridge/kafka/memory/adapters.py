@@ -97,6 +97,10 @@ class MemoryPublisher:
             return _failed(fault, "committing a transaction")
         return None
 
+    def is_throttled(self) -> bool:
+        """Return False: this broker has no quotas."""
+        return False
+
     def abort_with(
         self, records: Iterable[OutboundRecord], check: OffsetCheck | None = None
     ) -> Failed | None:

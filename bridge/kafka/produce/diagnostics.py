@@ -1,45 +1,17 @@
-"""Explains a slow producer: broker quotas and delivery time-outs."""
+"""Explains a producer's delivery time-outs."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from confluent_kafka import KafkaException, Producer
 
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage
-from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
 
-__all__ = ["Replicas", "ThrottleLogger", "delivery_timeout_error", "undelivered_error"]
+__all__ = ["Replicas", "delivery_timeout_error", "undelivered_error"]
 
-_log = get_logger("bridge.kafka")
-
-_QUIET_S = 30.0
-"""A throttled client gets an event with every response."""
 _TIMEOUT_S = 2.0
 _NAMED = 3
-
-
-class ThrottleLogger:
-    """Logs, at a limited rate, that a quota throttles the relay; also a ``throttle_cb``."""
-
-    def __init__(self) -> None:
-        self._log_limiter = LogRateLimiter(_QUIET_S)
-
-    def __call__(self, event: Any) -> None:
-        """Handle a librdkafka ``ThrottleEvent``."""
-        self.log(event.broker_name, event.throttle_time)
-
-    def log(self, broker: str, throttle_s: float) -> None:
-        """Log a response's throttle time, unless it is 0."""
-        if throttle_s > 0 and self._log_limiter.due(broker):
-            _log.warning(
-                "throttled",
-                broker=broker,
-                throttle_s=round(throttle_s, 3),
-                hint="a quota of the brokers slows this client down; raise it (kafka-configs.sh "
-                "--entity-type clients or users) or expect that the relay falls behind",
-            )
 
 
 class Replicas(NamedTuple):

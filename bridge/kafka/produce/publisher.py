@@ -17,7 +17,7 @@ from bridge.kafka.client.errors import outage, to_bridge_error, to_failure
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.oauth_tokens import prefetch_token
 from bridge.kafka.client.offsets import PartitionId
-from bridge.kafka.produce.diagnostics import ThrottleLogger, delivery_timeout_error
+from bridge.kafka.produce.diagnostics import delivery_timeout_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
 
 __all__ = ["KafkaPublisher"]
@@ -50,7 +50,6 @@ class KafkaPublisher(TransactionalPublisher):
         self._first_offsets: dict[PartitionId, int] = {}
         self._open_for_more: set[PartitionId] = set()
         self._settled_until = 0.0
-        self._throttled = ThrottleLogger()
 
     def warm(self, batch_bytes: int) -> None:
         """Create and connect a producer, which `open` then uses."""
@@ -143,7 +142,7 @@ class KafkaPublisher(TransactionalPublisher):
             closing.join(CLOSE_LIMIT_S)
 
     def _properties(self, batch_bytes: int) -> dict[str, Any]:
-        return self._settings.producer(self._id, batch_bytes) | {"throttle_cb": self._throttled}
+        return self._settings.producer(self._id, batch_bytes) | {"throttle_cb": self._throttling}
 
     def _settle(self, topic: str, partition: int) -> Failed | None:
         """Ensure that a partition's first record is acknowledged before its second is sent.

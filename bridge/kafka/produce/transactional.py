@@ -1,5 +1,6 @@
 """What both publishers share: their arguments, their methods and their time limits."""
 
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
@@ -12,11 +13,15 @@ from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.errors import to_failure
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.client.throttling import Throttling
 
 __all__ = ["OffsetCheck", "TransactionalPublisher"]
 
 OffsetCheck = Callable[[Mapping[PartitionId, int]], Failed | None]
 """Receives the offset of a transaction's first record in each partition; a failure aborts it."""
+
+_HARMLESS_PAUSE_S = 1.0
+"""A quota's pause of up to this length explains no time-out."""
 
 
 class TransactionalPublisher(ABC):
@@ -50,6 +55,11 @@ class TransactionalPublisher(ABC):
         self._id = transactional_id
         self._cursor_topic = cursor_topic
         self._cursor_place = (cursor_topic, cursor_partition, cursor_key)
+        self._throttling = Throttling(_HARMLESS_PAUSE_S)
+
+    def is_throttled(self) -> bool:
+        """Return whether a quota has paused a producer within the time limit of a delivery."""
+        return time.monotonic() < self._throttling.until_s + self.FLUSH_TIMEOUT_S
 
     @abstractmethod
     def warm(self, batch_bytes: int) -> None:

@@ -220,6 +220,9 @@ class RelayDriver:
         if isinstance(effect, AttachJournal):
             self._note_attachment(isinstance(outcome, Attached))
         match effect, outcome:
+            case _, Failed(Verdict.NEW_PRODUCER | Verdict.FENCED, error, throttled=True):
+                self._log.info("throttled", error=error.what, hint="smaller transactions follow")
+                self._observer.failed(self._shard, outcome, in_transaction=True)
             case _, Failed():
                 self._log_failure(effect, outcome)
                 self._alarm_if_fenced_often(outcome)

@@ -51,6 +51,9 @@ class Publisher(Protocol):
     ) -> Failed | None:
         """Send the cursor, with these headers, and commit unless `check` fails."""
 
+    def is_throttled(self) -> bool:
+        """Return whether a quota of the brokers has delayed the latest transactions."""
+
     def abort_with(
         self, records: Sequence[OutboundRecord], check: OffsetCheck | None = None
     ) -> Failed | None:

@@ -138,7 +138,10 @@ class ShardPublisher:
                     read = failed(e)
                 return self._unless_failed(read)
             case Publish():
-                return self._unless_failed(self._publish(effect, prefetch))
+                outcome = self._publish(effect, prefetch)
+                if self.publisher.is_throttled():
+                    outcome = replace(outcome, throttled=True)
+                return self._unless_failed(outcome)
             case ConfirmFencing():
                 return self._recovery.confirm_cursor() or self._confirm_fencing(effect)
 

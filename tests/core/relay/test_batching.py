@@ -124,6 +124,17 @@ def test_limits_halve_after_a_failure_and_grow_back(limits: BatchLimits, failure
     assert batcher.limits == limits
 
 
+def test_under_a_quota_limits_drop_at_once_and_grow_only_after_it() -> None:
+    batcher: Batcher[str] = Batcher(BatchLimits(5_000, 2**23, 500))
+    _take_one(batcher)
+    batcher.fit_quota()
+    batcher.clear()
+    batcher.committed(throttled=True)
+    assert batcher.limits.max_bytes == 2**17
+    batcher.committed()
+    assert batcher.limits.max_bytes > 2**17
+
+
 def test_clearing_an_untaken_queue_changes_no_limit() -> None:
     limits = BatchLimits(8, 100, 2)
     batcher: Batcher[str] = Batcher(limits)

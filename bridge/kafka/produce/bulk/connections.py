@@ -16,7 +16,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.errors import BridgeError
 from bridge.kafka.client.aiokafka_adapter import client_options
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.produce.diagnostics import ThrottleLogger
+from bridge.kafka.client.throttling import Throttling
 
 __all__ = ["COORDINATOR", "Address", "Connections", "NotSentError", "RotatingLoop", "rotated"]
 
@@ -154,12 +154,12 @@ class Connections:
         ConfigError: a certificate or key cannot be used.
     """
 
-    def __init__(self, settings: KafkaSettings) -> None:
+    def __init__(self, settings: KafkaSettings, throttling: Throttling) -> None:
         self._options = client_options(settings.properties, settings.bootstrap_servers)
         self._open: dict[tuple[Address, int], _Connection] = {}
         self._failures: dict[tuple[Address, int], _Failure] = {}
         self.tls_error: str | None = None
-        self._throttled = ThrottleLogger()
+        self._throttling = throttling
 
     async def drop_closed(self) -> None:
         """Notice the connections that were closed while the event loop did not run."""
@@ -190,7 +190,7 @@ class Connections:
             raise
         if throttle_s := getattr(response, "throttle_time_ms", 0) / 1000:
             connection.muted_until_s = connection.used_s + throttle_s
-            self._throttled.log(str(address), throttle_s)
+            self._throttling.note(str(address), throttle_s)
         return response
 
     async def query(self, addresses: Sequence[Address], request: Any) -> Any:

@@ -32,6 +32,7 @@ from bridge.kafka.client.settings import (
     TRANSACTION_TIMEOUT_MS,
     KafkaSettings,
 )
+from bridge.kafka.client.throttling import Throttling
 from bridge.kafka.produce.bulk.batches import RecordBatch
 from bridge.kafka.produce.bulk.connections import (
     COORDINATOR,
@@ -109,14 +110,16 @@ class TransactionalProducer:
         in_transaction: partitions were added, and no request to end the transaction was sent.
     """
 
-    def __init__(self, settings: KafkaSettings, transactional_id: str, turn: int) -> None:
-        self.connections = Connections(settings)
+    def __init__(
+        self, settings: KafkaSettings, transactional_id: str, turn: int, throttling: Throttling
+    ) -> None:
+        self.connections = Connections(settings, throttling)
         self.waiting_for: str | None = None
         self.replicas: dict[PartitionId, Replicas] = {}
         self.unanswered: list[Address] = []
         self.in_transaction = False
         self._name = transactional_id
-        parts = (address.rpartition(":") for address in settings.addresses)
+        parts = (address.rpartition(":") for address in settings.known_addresses)
         self._bootstrap = [Address(host.strip("[]"), int(port)) for host, _, port in parts]
         self._brokers: list[Address] = []
         self._turn = turn
@@ -141,9 +144,14 @@ class TransactionalProducer:
         self._identity = response.producer_id, response.producer_epoch
 
     async def write(
-        self, batches: Mapping[PartitionId, list[RecordBatch]]
+        self, batches: Mapping[PartitionId, list[RecordBatch]], last: PartitionId
     ) -> dict[PartitionId, int]:
-        """Open a transaction, and write batches; return the first offset in each partition."""
+        """Open a transaction, and write batches; return the first offset in each partition.
+
+        Args:
+            last: waits for the last round of requests. Recovery does not search for the records of
+                a transaction that has timed out before its cursor was written.
+        """
         await self._begin_call()
         self.replicas = {}
         await self._find_leaders(batches)
@@ -158,8 +166,10 @@ class TransactionalProducer:
         while waiting:
             await self._find_leaders(waiting)
             by_leader = defaultdict(list)
+            is_last_round = all(len(some) == 1 for tp, some in waiting.items() if tp != last)
             for tp in waiting:
-                by_leader[self._leaders[tp]].append(tp)
+                if tp != last or is_last_round:
+                    by_leader[self._leaders[tp]].append(tp)
             requests = [
                 self._produce(leader, number, partitions, waiting, offsets)
                 for leader, led in by_leader.items()

@@ -100,7 +100,8 @@ class BulkPublisher(TransactionalPublisher):
         batches = self._pending.batches(self._batch_bytes, self._compression)
         self._pending = PendingRecords()
         try:
-            offsets = session.run(session.producer.write(batches), self.FLUSH_TIMEOUT_S)
+            writing = session.producer.write(batches, last=self._cursor_place[:2])
+            offsets = session.run(writing, self.FLUSH_TIMEOUT_S)
         except KafkaException as e:
             if e.args[0].code() != KafkaError._TIMED_OUT:
                 return self._abort(to_failure(e, "delivering records"))
@@ -136,7 +137,9 @@ class BulkPublisher(TransactionalPublisher):
         return failure
 
     def _new_session(self) -> "_Session":
-        return _Session(self._settings, self._id, next(self._turns))
+        turn = next(self._turns)
+        producer = TransactionalProducer(self._settings, self._id, turn, self._throttling)
+        return _Session(producer, turn)
 
     def _live(self) -> "_Session":
         if self._session is None:
@@ -147,8 +150,8 @@ class BulkPublisher(TransactionalPublisher):
 class _Session:
     """A producer and its event loop."""
 
-    def __init__(self, settings: KafkaSettings, transactional_id: str, turn: int) -> None:
-        self.producer = TransactionalProducer(settings, transactional_id, turn)
+    def __init__(self, producer: TransactionalProducer, turn: int) -> None:
+        self.producer = producer
         self._loop = RotatingLoop(turn)
 
     @property
