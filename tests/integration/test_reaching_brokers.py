@@ -4,6 +4,7 @@ import re
 import struct
 
 import pytest
+from confluent_kafka import KafkaError
 
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
@@ -19,7 +20,9 @@ _RESULT_FOR_BROKER = re.compile(rb"\0\0(?=(\0\0|\xff\xff)\x04\0\x011)")
 """The error code in a DescribeConfigs response, before the message and the resource "broker 1"."""
 
 
-@pytest.mark.parametrize("code", [42, -1], ids=["invalid-request", "unknown-server-error"])
+@pytest.mark.parametrize(
+    "code", [KafkaError.INVALID_REQUEST, pytest.param(KafkaError.UNKNOWN, marks=pytest.mark.slow)]
+)
 def test_brokers_may_refuse_to_describe_their_settings(make_stage, kafka, code):
     def refuse(api, frame):
         if api != Api.DESCRIBE_CONFIGS:

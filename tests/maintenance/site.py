@@ -46,6 +46,7 @@ class Site(OutboxStage):
     Attributes:
         period: that of new rows.
         padding: further bytes in each new payload.
+        lost_broker: an address whose failed connections librdkafka may log.
         role: the relay's.
         relay: the running one.
         cleanup: is closed after the last check.
@@ -56,6 +57,7 @@ class Site(OutboxStage):
     ):
         super().__init__(folder, url, servers, app)
         self.period, self.padding = 0, 0
+        self.lost_broker = None
         self.role = app.replace("-", "_")
         self.cleanup, self._relays, self._writers = ExitStack(), ExitStack(), ExitStack()
         self._is_store = shape == "store"
@@ -168,6 +170,7 @@ class Site(OutboxStage):
         self.relay.wait_for_state("leading")
         alarms = [s for s in self.relay.samples() if s.name in _ALERTING_GAUGES and s.value]
         loud = [line for line in self.relay.lines() if line["level"] != "info"]
+        loud = [line for line in loud if f"{self.lost_broker}/" not in line["event"]]
         alarms += [one for one in loud if not self.tolerated & {one["event"], one.get("code")}]
         # The relay's own count may be an hour old.
         unseen = unseen_rows(JournalContext(load_config(self.bridge.config, {}), "orders"))
