@@ -13,6 +13,7 @@ from tests.integration.conftest import LONG_SESSIONS
 from tests.integration.forwarder import Forwarder
 from tests.integration.proxy import Api, Proxy
 from tests.integration.stage import rows
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.extended
 
@@ -49,12 +50,21 @@ def test_a_relay_reconnects_without_its_bootstrap_server(make_stage, kafka, publ
             with stage.relay() as relay:
                 stage.wait_for(stage.stored(), 60)
                 bootstrap.cut()
-                broker.cut_connections()
-                broker.lose_answers(Api.PRODUCE, 1)
+                _interrupt(broker)
                 stage.append(rows("p", 1, start=2) + rows("q", 1, tags=["new"]))
                 stage.wait_for(stage.stored(), 90)
                 relay.check_alive()
     stage.judge()
+
+
+def _interrupt(broker):
+    """Fail so many connections that each client starts again from its bootstrap servers."""
+    broker.lose_answers(Api.API_VERSIONS, 30)
+    broker.lose_answers(Api.PRODUCE, 1)
+    broker.cut_connections()
+    wait_until(lambda: broker.lost[Api.API_VERSIONS] == 30, 90, "the clients try to reconnect")
+    before = broker.requests[Api.HEARTBEAT]
+    wait_until(lambda: broker.requests[Api.HEARTBEAT] > before, 90, "the relay is in its group")
 
 
 def test_a_silent_connection_leaves_time_for_another(kafka, app):

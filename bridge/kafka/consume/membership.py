@@ -139,7 +139,7 @@ class GroupMembership:
     def __init__(
         self, settings: KafkaSettings, group: str, topic: str, owner: str, session_timeout_ms: int
     ) -> None:
-        self._properties = settings.group_member(group, owner, session_timeout_ms)
+        self._properties = partial(settings.group_member, group, owner, session_timeout_ms)
         self._settings = settings
         self._owner = owner
         self._group = GroupInspector(settings, group)
@@ -162,7 +162,7 @@ class GroupMembership:
         """
         self._revoked = revoked
         self._join_until = time.monotonic() + _JOIN_LIMIT_S
-        self._consumer = create_client(Consumer, self._properties)
+        self._consumer = create_client(Consumer, self._properties())  # with the known brokers
         self._consumer.subscribe(
             [self._topic],
             on_assign=self._on_assign,
