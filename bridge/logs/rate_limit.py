@@ -57,6 +57,8 @@ class ClientLogLimit(logging.Filter):
             text = record.getMessage()
         except (TypeError, ValueError):  # the handler reports it; a filter must not raise
             return True
+        if text.startswith("TXNERR") and "(_PURGE_" in text:
+            return False  # the publisher has dropped these records itself, and logs why
         key, now_s = _NUMBERS.sub("", text)[:_KIND_LENGTH], self._clock_s()
         with self._lock:
             if key not in self._kinds and len(self._kinds) >= _MAX_KINDS:

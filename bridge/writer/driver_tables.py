@@ -85,9 +85,8 @@ class _DriverTable(ABC):
     def advance_counter(self, count: int) -> int | None:
         counter = self._table("bridge_counter")
         update = f"UPDATE {counter} SET last = last + {self._parameter(1)}"
-        if getattr(self._connection, "mysql_is_mariadb", False) and self._fetch(
-            HAS_SNAPSHOT_ISOLATION
-        ):
+        is_mariadb = getattr(self._connection, "mysql_is_mariadb", False)
+        if is_mariadb and self._fetch(HAS_SNAPSHOT_ISOLATION):
             update = WITHOUT_SNAPSHOT_ISOLATION + update
         self._fetch(update, count)
         found = self._fetch(f"SELECT last FROM {counter}")

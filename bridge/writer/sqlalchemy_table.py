@@ -90,9 +90,8 @@ class SqlAlchemyTable:
         last = bridge_counter.c.last
         is_mariadb = getattr(self._connection.dialect, "is_mariadb", False)
         isolates = is_mariadb and self._execute(text(HAS_SNAPSHOT_ISOLATION)).first()
-        self._execute(
-            (_UpdateOfLatest if isolates else Update)(bridge_counter).values(last=last + count)
-        )
+        statement = _UpdateOfLatest(bridge_counter) if isolates else update(bridge_counter)
+        self._execute(statement.values(last=last + count))
         highest: int | None = self._execute(select(last)).scalar_one_or_none()
         return highest
 

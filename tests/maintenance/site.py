@@ -170,7 +170,8 @@ class Site(OutboxStage):
         self.relay.wait_for_state("leading")
         alarms = [s for s in self.relay.samples() if s.name in _ALERTING_GAUGES and s.value]
         loud = [line for line in self.relay.lines() if line["level"] != "info"]
-        loud = [line for line in loud if f"{self.lost_broker}/" not in line["event"]]
+        if self.lost_broker:
+            loud = [line for line in loud if self.lost_broker not in line["event"]]
         alarms += [one for one in loud if not self.tolerated & {one["event"], one.get("code")}]
         # The relay's own count may be an hour old.
         unseen = unseen_rows(JournalContext(load_config(self.bridge.config, {}), "orders"))

@@ -2,14 +2,17 @@
 
 import json
 import subprocess
+from contextlib import closing, suppress
 
 import pytest
+from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from tests.integration.quotas import limited
 from tests.maintenance.site import Site
 from tests.maintenance.test_databases import JOURNALS
 from tests.services.kafka_jars import kafka_jars
+from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -67,10 +70,24 @@ def retired_bootstrap_broker(site, cluster):
     site.init()
 
 
+def _start_group_coordinator(cluster):
+    """A new cluster creates it at the first request, which a relay may log as an outage."""
+    properties = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": "first"}
+    with closing(Consumer(properties)) as consumer:
+
+        def responds():
+            with suppress(KafkaException):
+                return consumer.committed([TopicPartition("__consumer_offsets", 0)], timeout=5)
+            return None
+
+        wait_until(responds, 120, "the group coordinator responds")
+
+
 @pytest.mark.parametrize("journal", ["log-outbox", "trigger-store"])
 @pytest.mark.parametrize("operation", [reassignment, quotas, retired_bootstrap_broker])
 def test_routine_work_is_quiet(tmp_path, database_url, private_kafka, app, operation, journal):
     cluster = private_kafka(1 if operation is quotas else 3)
+    _start_group_coordinator(cluster)
     site = Site(tmp_path, database_url, cluster.bootstrap_servers, app, **JOURNALS[journal])
     with site.stays_quiet():
         operation(site, cluster)
