@@ -67,8 +67,9 @@ def _interrupt(broker):
     wait_until(lambda: broker.requests[Api.HEARTBEAT] > before, 90, "the relay is in its group")
 
 
-def test_a_silent_connection_leaves_time_for_another(kafka, app):
+def test_the_documented_setting_passes_a_silent_connection(kafka, app):
     with Proxy(kafka.bootstrap_servers) as proxy:
         proxy.change_answers = lambda _, frame: [frame] if proxy.accepted > 1 else []
-        topics = KafkaTopics(KafkaSettings(proxy.address, {}), TopicDefaults(1, 1))
+        settings = KafkaSettings(proxy.address, {"socket.connection.setup.timeout.ms": "4000"})
+        topics = KafkaTopics(settings, TopicDefaults(1, 1))
         assert topics.facts([app]) == {}

@@ -33,9 +33,6 @@ POLL_INTERVAL_MS = 60_000
 READER_GROUP = "bridge-unused"
 """librdkafka requires a group id. Readers never join this group, and commit no offsets."""
 
-_CONNECT_MS = 4_000
-"""A client then tries the host's next address. Two silent ones fit into a request's time-out."""
-
 _QUEUE_KBYTES = 2_000_000
 _HUGE = 1_000_000_000
 
@@ -84,7 +81,6 @@ class KafkaSettings:
         return {
             "client.id": "bridge",
             "log_level": 4,
-            "socket.connection.setup.timeout.ms": _CONNECT_MS,
             **self._login(),
             "bootstrap.servers": ",".join(servers),
             "logger": logging.getLogger("bridge.kafka"),
