@@ -222,6 +222,7 @@ class RelayDriver:
         match effect, outcome:
             case _, Failed(Verdict.NEW_PRODUCER | Verdict.FENCED, error, throttled=True):
                 self._log.info("throttled", error=error.what, hint="smaller transactions follow")
+                self.report = replace(self.report, proven=False)  # for the alert, if it lasts
                 self._observer.failed(self._shard, outcome, in_transaction=True)
             case _, Failed():
                 self._log_failure(effect, outcome)
