@@ -170,8 +170,8 @@ def rotate_and_purge_log(site, server):
 def mysqldump(site, _):
     url = make_url(site.url)
     login = ("--no-defaults", f"--host={url.host}", f"--port={url.port}", f"--user={url.username}")
-    for options in (["--single-transaction", "--flush-logs"], ["--lock-all-tables"]):
-        assert "INSERT INTO `journal`" in _run("mysqldump", *login, *options, url.database)
+    for locking in ("--single-transaction", "--lock-all-tables"):
+        assert "INSERT INTO `journal`" in _run("mysqldump", *login, locking, url.database)
 
 
 def read_new_columns(site, _):

@@ -192,7 +192,8 @@ class Site(OutboxStage):
         """An outbox deletes its new row at once, and an event store keeps an entity's last."""
         with connection.begin():
             self._insert(connection, list(self._written))
-            connection.execute(_DELETE, {"n": self._written["deleted"] - self._is_store})
+            if self.journal.get("install") != "columns":  # that mode keeps no copy of a row
+                connection.execute(_DELETE, {"n": self._written["deleted"] - self._is_store})
 
     def _insert(self, connection, keys):
         for key in keys:
