@@ -213,6 +213,7 @@ def other_ordering(scene):
     scene.set(layout="bridge")
     scene.begin()
     scene.set(ordering="gaps")
+    scene.bridge.call("init")
     return {"change it back": lambda: scene.set(ordering="snapshot")}
 
 

@@ -9,7 +9,6 @@ from ruamel.yaml import YAML
 
 from bridge.ops.reanchor.reset import CursorReset
 from tests.hints.table import COMMANDS, stops_with
-from tests.hostile.consumer import TopicReader
 from tests.services.ports import reserve_port
 from tests.services.registry_mock import mock_registry
 from tests.waiting import wait_until
@@ -78,11 +77,12 @@ def no_acls(scene):
 
 @_secured("kafka-policy")
 def policy(scene):
-    scene.set("topics", name="strict-{app}.{tag}")
-    scene.reader = TopicReader(scene.servers, topic := f"strict-{scene.topic}")
+    scene.app = f"strict-{scene.app}"  # the broker refuses retention.ms for these topics
+    scene.move_to(scene.url)
+    topics = _internal(scene, "dlq"), f"{scene.app}.order"
     scene.bridge.call("init")
     scene.add()
-    return {"create the topic yourself": lambda: scene.admin.create_topic(topic, {})}
+    return {"create the topic yourself": lambda: [scene.admin.create_topic(t, {}) for t in topics]}
 
 
 @stops_with("kafka-unavailable")
@@ -91,7 +91,7 @@ def wrong_port(scene):
     port = reserve_port()
     scene.stack.callback(port.release)
     scene.set("kafka", bootstrap_servers=f"127.0.0.1:{port.number}")
-    return {"bootstrap_servers": lambda: scene.set("kafka", bootstrap_servers=scene.servers)}
+    return {"up and reachable": lambda: scene.set("kafka", bootstrap_servers=scene.servers)}
 
 
 @stops_with("kafka-replicas")
@@ -251,6 +251,9 @@ def other_topic_name(scene):
 def fewer_shards(scene):
     scene.set("relay", shards=2)
     scene.begin()
+    for key in "bcdefg":  # so that both shards get past the backfill
+        scene.add(key)
+    scene.drain()
     scene.set("relay", shards=1)
 
 

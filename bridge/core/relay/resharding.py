@@ -96,7 +96,7 @@ def plan_reshard(journal: str, cursors: Iterable[Cursor], shards: int) -> Reshar
         raise OperatorError(
             f"journal {journal}: shard {backfilling[0]} is still publishing the backfill, the "
             "rows from before the installation",
-            "let the relays finish it: see `bridge status`",
+            f"let relays with relay.shards={change.before} finish it: see `bridge status`",
             code="command-refused",
         )
     return ReshardPlan(change, old, marked, frozenset(done) if begun else frozenset())
