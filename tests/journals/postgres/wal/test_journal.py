@@ -315,7 +315,10 @@ def test_slot_creation_waits_for_a_logged_commit_that_is_not_yet_visible(
         committed = pool.submit(late.commit)
         wait_until(lambda: shop.run(_WAITS_FOR_A_STANDBY), 60, "the commit waits for the standby")
         second.rollback()
-        wait_until(lambda: installed.done() or shop.run(_PAUSES), 60, "a slot")
+        # Newer servers wait for that commit themselves.
+        wait_until(
+            lambda: installed.done() or shop.run(_PAUSES) or _holds_up(shop, late), 60, "a slot"
+        )
         assert not installed.done()
         release.close()
         committed.result(60)
