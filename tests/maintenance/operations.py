@@ -133,6 +133,7 @@ def _percona(site, tool, *options):
 def pt_table_checksum(site, _):
     database = make_url(site.url).database
     options = ("--recursion-method=none", "--no-check-binlog-format", f"--databases={database}")
+    options += ("--ignore-tables=bridge_keys",)  # as the manual says
     assert f"{database}.journal" in _percona(site, "pt-table-checksum", *options)
 
 
