@@ -93,11 +93,16 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
             code="topic-changed",
         )
     if found.topic_id != stored.topic_id:
+        hint = "run `bridge cursors reanchor`, which publishes what it lacks"
+        if found.partitions != stored.partitions:
+            hint = (
+                f"it needs {stored.partitions} partitions, as before: save any records that the "
+                f"journal does not have, delete it, and {hint}"
+            )
         raise OperatorError(
             f"topic {stored.name} was deleted and recreated: its id is {found.topic_id}, the "
             f"cursor knows {stored.topic_id}",
-            f"delete it unless it has {stored.partitions} partitions, and run `bridge cursors "
-            "reanchor`, which publishes what it lacks",
+            hint,
             code="topic-changed",
         )
     if found.partitions != stored.partitions:
