@@ -217,7 +217,9 @@ def _distrust(monkeypatch):
     monkeypatch.setattr(
         Connections,
         "__init__",
-        lambda self, settings: create(self, KafkaSettings(settings.bootstrap_servers, other)),
+        lambda self, settings, throttling: create(
+            self, KafkaSettings(settings.bootstrap_servers, other), throttling
+        ),
     )
 
 
