@@ -158,7 +158,7 @@ def deleted_topic(scene):
     scene.add(delete=True)
 
 
-@stops_with("topic-changed", in_ci="trigger")
+@stops_with("topic-changed")
 def deleted_topic_and_same_history(scene):
     scene.begin()
     scene.admin.delete_topic(scene.topic)
@@ -219,7 +219,7 @@ def expired_parked_entities(scene):
     return {"delete the journal's topics": delete}
 
 
-@stops_with("state-unreadable", in_ci="trigger")
+@stops_with("state-unreadable")
 def foreign_record(scene):
     scene.begin()
     write = partial(_produce, scene, _internal(scene, "parked"), b"foreign")

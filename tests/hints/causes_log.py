@@ -27,7 +27,7 @@ def dropped_log(scene):
     scene.add()
 
 
-@stops_with("log-lost", "wal", in_ci="wal")
+@stops_with("log-lost", "wal")
 def dropped_log_of_one_of_two_journals(scene):
     dropped_log(scene)
     other = {"url": scene.url, "layout": "bridge", "topics": {"name": "{app}-other.{tag}"}}
