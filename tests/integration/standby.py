@@ -47,7 +47,9 @@ def _run(folder: Path, tool: str | Path, *arguments: str) -> None:
         text=True,
         check=False,
     )
-    assert done.returncode == 0, f"{tool} failed:\n{done.stdout}{done.stderr}"
+    logs = folder.glob("*/pg_upgrade_output.d/*/log/pg_upgrade_dump_*.log")  # kept on a failure
+    details = "".join(log.read_text()[-2000:] for log in logs)
+    assert done.returncode == 0, f"{tool} failed:\n{done.stdout}{done.stderr}{details}"
 
 
 def _value(server: PostgresServer, query: str) -> object:

@@ -103,8 +103,8 @@ def _write(stage, number):
 @pytest.mark.stores
 @pytest.mark.parametrize("version", ["15", pytest.param("17", marks=pytest.mark.slow)])
 def test_no_event_is_lost_in_an_upgrade_to_version_18(tmp_path, kafka, app, monkeypatch, version):
-    if version != "15":  # else Debian's
-        monkeypatch.setenv("BRIDGE_TEST_POSTGRES_VERSION", version)
+    # Both from conda-forge: Debian's 15.20 writes a column option that the older 18.6 rejects.
+    monkeypatch.setenv("BRIDGE_TEST_POSTGRES_VERSION", version)
     newest = CondaPackage("postgresql", "18", public=True).program("postgres").parent
 
     def journals(url):
