@@ -26,6 +26,9 @@ __all__ = ["EXIT_DIFFERENT", "verify", "watch_journal"]
 EXIT_DIFFERENT: Final = 1
 
 _INTERVAL_S: Final = 60.0
+_SLOT_INTERVAL_S: Final = 15.0
+"""A round finds new rows in the 30 s of WAL that the slot keeps. A later one reads every row."""
+
 _WATCH_SAMPLE: Final = 0.01
 
 
@@ -59,7 +62,8 @@ def _percentage(
     "interval_s",
     type=click.FloatRange(min=0),
     metavar="S",
-    help=f"Seconds between two rounds of --watch. Default: {_INTERVAL_S:g}.",
+    help=f"Seconds between two rounds of --watch. Default: {_INTERVAL_S:g}, and "
+    f"{_SLOT_INTERVAL_S:g} for an event store with ordering wal.",
 )
 @click.option(
     "--keys-only",
@@ -103,7 +107,7 @@ def verify(
             state,
             journal,
             _WATCH_SAMPLE if sample is None else sample,
-            _INTERVAL_S if interval_s is None else interval_s,
+            interval_s,
             as_json=as_json,
             keys_only=keys_only,
         )
@@ -143,7 +147,7 @@ def watch_journal(
     state: CliState,
     journal: str | None,
     sample: float,
-    interval_s: float,
+    interval_s: float | None,
     *,
     as_json: bool,
     keys_only: bool = False,
@@ -164,6 +168,10 @@ def watch_journal(
         try:
             stop.on_stop(_interrupt)
             name = state.journal(journal)
+            if interval_s is None:
+                offers = state.config.journals[name].capabilities
+                needs_wal = offers.has_slot and not offers.numbers_events
+                interval_s = _SLOT_INTERVAL_S if needs_wal else _INTERVAL_S
             with VerifyWatcher(state.config, name, sample, view.step, keys_only=keys_only) as watch:
                 for found in _rounds(watch, interval_s, stop):
                     clean = clean and found.report.clean

@@ -8,6 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from bridge.cli.verify import watch_journal
+from bridge.journals.postgres.wal.retention import KEPT_S
 
 
 @pytest.fixture(autouse=True)
@@ -42,3 +43,24 @@ def test_a_stop_in_the_first_round_says_that_nothing_was_compared(
     monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", watcher)
     assert watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)
     assert capsys.readouterr().out == '{"result": "nothing_compared"}\n'
+
+
+@pytest.mark.parametrize(
+    ("has_slot", "numbers_events", "given", "expected"),
+    [
+        (True, False, None, KEPT_S / 2),
+        (True, False, 90, 90),
+        (True, True, None, 60),
+        (False, False, None, 60),
+    ],
+)
+def test_by_default_a_round_comes_while_the_slot_has_its_wal(
+    monkeypatch, has_slot, numbers_events, given, expected
+):
+    state, rounds = MagicMock(), MagicMock(return_value=[])
+    offers = state.config.journals["orders"].capabilities
+    offers.has_slot, offers.numbers_events = has_slot, numbers_events
+    monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", MagicMock())
+    monkeypatch.setitem(watch_journal.__globals__, "_rounds", rounds)
+    watch_journal(state, None, 0.0, given, as_json=True)
+    assert rounds.call_args.args[1] == expected
