@@ -88,23 +88,23 @@ _ONCE_FAILED = {
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
 _FIRST_SEEDS = {
-    "commits-during-a-reset": 10,
+    "commits-during-a-reset": 13,
     "cursor-kept-across-producers": 15,
     "cursor-read-up-to-stable-offset": 12,
-    "cut-transaction-not-put-back": 29,
-    "ids-given-up-without-second-read": 34,
+    "cut-transaction-not-put-back": 2,
+    "ids-given-up-without-second-read": 10,
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
     "log-position-not-advanced": 93,
     "lossy-failover-taken-for-a-switch-over": 26,
-    "missing-ids-not-in-cursor": 13,
-    "no-fence-between-workers": 10,
+    "missing-ids-not-in-cursor": 24,
+    "no-fence-between-workers": 1,
     "read-ahead-kept-when-starting-over": 15,
     "reset-keeps-dead-letters": 2,
-    "stale-cursor-believed": 81,
+    "stale-cursor-believed": 113,
     "stale-heads-believed": 152,
     "unknown-outcome-is-committed": 15,
-    "unknown-outcome-is-resent": 30,
+    "unknown-outcome-is-resent": 94,
     "witness-of-a-successor-driven-out": 95,
 }
 """Seeds that are tried first for faults that take many worlds to show; it only saves time."""
