@@ -62,6 +62,9 @@ _log = get_logger("bridge.kafka")
 
 _METADATA_PAUSE_S = 0.02
 
+_BROKER_LEFT = ("_DESTROY", "_DESTROY_BROKER")
+"""librdkafka fails the requests to a broker that has left the cluster. That is no outage."""
+
 
 def cursor_topic_name(app: str, journal: str) -> str:
     """Return the name of the compacted topic for a journal's cursors."""
@@ -328,7 +331,9 @@ class KafkaTopics:
             found |= self._await(late)
         return found
 
-    def _describe_known(self, names: Collection[str]) -> dict[str, TopicDescription]:
+    def _describe_known(
+        self, names: Collection[str], *, is_repeat: bool = False
+    ) -> dict[str, TopicDescription]:
         self._admin.poll(0)  # drains the client's log queue
         if not names:
             return {}
@@ -345,6 +350,8 @@ class KafkaTopics:
                     # again.
                     settings = self._connection
                     self._admin = create_client(settings.admin_class, settings.administrator())
+                    if e.args[0].name() in _BROKER_LEFT and not is_repeat:
+                        return self._describe_known(names, is_repeat=True)
                     servers = settings.bootstrap_servers
                     raise to_bridge_error(e, f"describing topic {name} on {servers}") from e
         return found
