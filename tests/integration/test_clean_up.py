@@ -28,6 +28,7 @@ def _warnings(logs):
 
 
 @either_way
+@pytest.mark.sampled
 def test_only_old_rows_that_every_cursor_has_passed_are_deleted(outbox, log):
     outbox.add("sent")
     outbox.sql("UPDATE outbox SET sent_at = created_at")
@@ -192,6 +193,7 @@ def test_a_missing_replica_identity_is_named_and_its_hint_works(tmp_path, databa
         ("varchar(9)", ["'NEW'", "'a.b'", "'aXb'", "'it''s'"], {"mark": ["a.b", "it's"]}, 2),
     ],
 )
+@pytest.mark.sampled
 def test_the_kinds_of_marks(outbox, kind, values, sent, marked):
     outbox.sql(f"ALTER TABLE outbox ADD mark {kind}")
     for value in values:

@@ -109,6 +109,7 @@ def test_a_row_that_an_earlier_filter_left_out_stays_until_it_is_published(outbo
 
 @extended
 @either_way
+@pytest.mark.sampled
 def test_the_same_events_row_for_a_second_topic_is_published_or_stays(outbox, log):
     other = f"{outbox.topic}.audit"
     outbox.sql("ALTER TABLE outbox ADD event varchar(9)")

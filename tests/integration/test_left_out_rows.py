@@ -118,6 +118,7 @@ def test_a_replay_maps_deleted_rows_of_a_binary_log_by_the_corrected_columns(sta
 
 
 @pytest.mark.parametrize("is_published", [False, True])
+@pytest.mark.sampled
 def test_uninstall_counts_the_deleted_rows_of_an_unpublished_backfill(stage, is_published):
     stage.create_outbox()
     for key in "abc":

@@ -9,11 +9,13 @@ import pytest
 
 from tests.integration.outbox_walk import Walk
 from tests.integration.poller import PolledOutbox, url_of
+from tests.tiers import slow
 
 pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
 
 _FIRST = int(os.environ.get("FIRST") or 0)
-_SEEDS = range(_FIRST, _FIRST + int(os.environ.get("WALKS") or 4))
+_WALKS = int(os.environ.get("WALKS") or 0)
+_SEEDS = range(_FIRST, _FIRST + _WALKS) if _WALKS else [1, 2, *slow(0, 3)]
 _STEPS = 10
 
 

@@ -103,6 +103,7 @@ def test_twenty_kills_lose_nothing(outbox, log):
 
 
 @either_way
+@pytest.mark.sampled
 def test_only_unsent_rows_are_backfilled(outbox, log):
     outbox.add(*_KEYS)
     outbox.poll(outbox.producer())

@@ -88,6 +88,7 @@ def _hide_a_column(outbox):
 
 
 @pytest.mark.parametrize("lapse", [_miss_rows, _hide_a_column])
+@pytest.mark.sampled
 def test_a_repeat_that_the_trigger_has_not_seen_is_kept_and_reported(outbox, lapse):
     outbox.configure_for(log=False, delete_after_ms=0)
     outbox.bridge.call("init")

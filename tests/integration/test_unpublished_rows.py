@@ -27,6 +27,7 @@ def _refusal(stage):
 
 
 @every_source
+@pytest.mark.sampled
 def test_uninstall_waits_for_the_backfill_and_for_new_rows(outbox, log):
     outbox.add("sent")
     outbox.sql("UPDATE outbox SET sent_at = now()")
@@ -57,6 +58,7 @@ def test_the_hint_of_uninstall_works_if_a_shard_has_no_rows_or_a_filter_drops_th
 
 
 @every_source
+@pytest.mark.sampled
 def test_rows_that_were_never_to_be_published_do_not_hold_up_uninstall(outbox, log):
     outbox.add("a")
     outbox.configure_for(log=log, columns={"sent": None}, start="now")
