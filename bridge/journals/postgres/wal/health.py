@@ -8,6 +8,7 @@ from bridge.drivers.renewable_url import current_url
 from bridge.journals.ports.health import Lag, RetainedLog, StandbySlot
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.wal.backlog import pending_rows
+from bridge.journals.postgres.wal.publication_watch import tables_of
 from bridge.journals.postgres.wal.slot import damage, remedy, require_slot, slot_status
 from bridge.journals.postgres.wal.standby_copies import (
     copies_on_hosts,
@@ -46,7 +47,8 @@ class PostgresWalHealth(PostgresHealth):
         with self._session() as conn:
             names, slot = require_slot(conn, self._table)
             now = slot_status(conn, names)
-        return RetainedLog(now.retained or 0, now.left, damage(slot, now), remedy(now))
+            hint = remedy(now, now.lost and tables_of(conn, names).unlogged)
+        return RetainedLog(now.retained or 0, now.left, damage(slot, now), hint)
 
     def standby_slots(self) -> Sequence[StandbySlot]:
         with self._session() as conn:

@@ -4,10 +4,10 @@ from typing import Any, NamedTuple
 
 from psycopg import Connection, sql
 
-from bridge.errors import SetupError
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.slot import SlotStatus, WalNames, commit_state
+from bridge.journals.postgres.wal.slot import SlotStatus, WalNames, commit_state, remedy
 from bridge.journals.postgres.wal.undone_changes import report_undone_changes
 
 __all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of"]
@@ -83,6 +83,7 @@ class TableWatch:
 
         Raises:
             SetupError: the table is gone, or a column that is read is generated.
+            OperatorError: a member is unlogged.
         """
         if not moves:
             return None
@@ -94,10 +95,11 @@ class TableWatch:
         if tables.generated:
             refuse([tables.problem(self._display_name)])
         if tables.unlogged:
-            self._note(
-                "lost", f"{tables.unlogged} was not logged, and needs ALTER TABLE SET LOGGED"
-            )
-        elif tables.unpublished:
+            why = f"{tables.unlogged} was not logged, and needs ALTER TABLE SET LOGGED"
+            self._note("lost", why)
+            hint = remedy(SlotStatus(*row[len(tables) :]), tables.unlogged)
+            raise OperatorError(f"journal {self._display_name}: {why}", hint, code="log-lost")
+        if tables.unpublished:
             self._note("lost", f"its child table {tables.unpublished} is not in its publication")
         elif tables.version != self._checked:
             self._check_partitions()

@@ -51,7 +51,8 @@ _FILE = "wal"
 _OWN_XMIN = re.compile(r"((?:^|,)\d+):\d+")  # the second field of each entry in `Slot.publication`
 _RECREATE = (
     "run `bridge init`, which keeps a slot that can be read, and then `bridge cursors reanchor`, "
-    "which publishes the events that the table or the slot still has"
+    "which publishes the events that the table or the slot still has. If a row in the slot cannot "
+    "be decoded, as after DROP PUBLICATION, this gives up the slot's events of deleted rows"
 )
 PUBLICATION_KEY = "publication_version"
 SEALED_KEY = "sealed"
@@ -295,9 +296,9 @@ def _is_publication_changed(slot: Slot, now: SlotStatus) -> bool:
     return before != after or (seen.startswith(f"{owner}:") and seen != now.version)
 
 
-def remedy(now: SlotStatus) -> str:
-    """Return the hint for a slot's `damage`."""
-    first = "make that table logged; " if "SET LOGGED" in (now.lost or "") else ""
+def remedy(now: SlotStatus, unlogged: str | None = None) -> str:
+    """Return the hint for a slot's `damage`, given a member table that is still `unlogged`."""
+    first = f"make {unlogged} a logged table; " if unlogged else ""
     return SEALED_HINT if now.is_sealed else first + _RECREATE
 
 
@@ -310,7 +311,8 @@ def require_undamaged(display_name: str, slot: Slot, now: SlotStatus) -> None:
 def require_retained(display_name: str, slot: Slot, now: SlotStatus, position: Position) -> None:
     """Raise `OperatorError` unless all WAL after a position can be read."""
     require_undamaged(display_name, slot, now)
-    if (now.confirmed or 0) > _needed(slot, position):
+    needed = position.lsn if isinstance(position, WalPosition) else slot.began
+    if (now.confirmed or 0) > needed:
         raise OperatorError(
             f"journal {display_name}: its replication slot begins at "
             f"{lsn_text(now.confirmed or 0)}, after the cursor's {position}: it was recreated, or "
@@ -318,10 +320,6 @@ def require_retained(display_name: str, slot: Slot, now: SlotStatus, position: P
             _RECREATE,
             code="log-lost",
         )
-
-
-def _needed(slot: Slot, position: Position) -> int:
-    return position.lsn if isinstance(position, WalPosition) else slot.began
 
 
 def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalNames, Slot]:
