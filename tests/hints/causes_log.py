@@ -1,5 +1,7 @@
 """Causes in the WAL and the binary log. The application deletes the rows of the key `gone`."""
 
+import re
+
 from tests.hints.table import COMMANDS, stops_with
 from tests.integration.backups import lose_log
 from tests.waiting import wait_until
@@ -100,6 +102,7 @@ def dropped_publication(scene):
     scene.begin()
     scene.sql(f"DROP PUBLICATION {_slot(scene)}")
     scene.add()
+    return {"this gives up the slot's events of deleted rows": lambda: None, COMMANDS: None}
 
 
 def _swap(scene):
@@ -153,7 +156,7 @@ def unlogged_partition(scene):
     scene.sql("CREATE UNLOGGED TABLE fast PARTITION OF outbox FOR VALUES IN ('b')")
     scene.add("b")
     return {
-        "make that table logged": lambda: scene.sql("ALTER TABLE fast SET LOGGED"),
+        "make fast a logged table": lambda: scene.sql("ALTER TABLE fast SET LOGGED"),
         COMMANDS: None,
     }
 
@@ -174,3 +177,41 @@ def column_that_waiting_rows_lack(scene):
     scene.sql("ALTER TABLE outbox ADD body jsonb")
     scene.set(columns={"payload": "body"})
     return {"make `columns` name them as they were": lambda: scene.set(columns={})}
+
+
+@stops_with("log-unreadable", "wal")
+def column_that_cannot_be_named_as_it_was(scene):
+    column_that_waiting_rows_lack(scene)
+    scene.sql("UPDATE outbox SET body = payload")
+    del scene.expected["gone"]
+
+    def give_up():
+        slot, commands = re.search(r"drop the replication slot (\w+), (.*)", scene.hint).groups()
+        scene.sql("SELECT pg_drop_replication_slot(:slot)", slot=slot)
+        scene.run_commands(commands)
+        scene.sql("""ALTER TABLE outbox ALTER body SET DEFAULT '{"n": 3}'""")  # the next event
+
+    return {"give up the waiting events of deleted rows": give_up}
+
+
+def _lose_cursors_of_an_advanced_slot(scene):
+    scene.begin()
+    scene.drain()
+    scene.sql("SELECT pg_replication_slot_advance(:slot, pg_current_wal_lsn())", slot=_slot(scene))
+    scene.late |= {(key, scene.add(key, delete=True)) for key in ("gone", "a")}
+    scene.add()
+    scene.admin.delete_topic(f"{scene.app}--orders--cursors")
+
+
+@stops_with("cursor-lost", "wal+store")
+def deleted_cursors_of_an_advanced_slot(scene):
+    _lose_cursors_of_an_advanced_slot(scene)
+
+
+@stops_with("transaction-blocks", "wal+store", servers="own database")
+def open_transaction_after_a_reset(scene):
+    _lose_cursors_of_an_advanced_slot(scene)
+    scene.admin.delete_topic(scene.topic)
+    blocker = scene.stack.enter_context(scene.engine.connect())
+    blocker.exec_driver_sql("SELECT pg_current_xact_id()")
+    return {"end it": blocker.close, COMMANDS: None}

@@ -365,6 +365,9 @@ WHERE noted.value <> excluded.value
 -- name: forget_lost
 DELETE FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'lost'
 
+-- name: lock_backfill
+SELECT pg_advisory_xact_lock(hashtextextended({slot}, 0))
+
 -- name: forget_witnesses
 -- Older cursors would miss the rows that were written between the two slots.
 DELETE FROM {state} WHERE app = {app} AND journal = {journal} AND starts_with(key, 'witness')

@@ -141,7 +141,7 @@ class WalInstaller(PostgresInstaller):
             return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
 
     def renew_backfill(self) -> None:
-        """List the table again if the slot has advanced; a reader would recreate the slot."""
+        """List the table again if the slot has advanced, and keep the witnesses."""
         with self._with_slot() as (conn, names):
             slot, now = recorded(conn, names), slot_status(conn, names)
             if slot and (now.confirmed or 0) > slot.began and not self._table.numbers_events:

@@ -52,7 +52,7 @@ from bridge.journals.postgres.wal.slot import (
     slot_status,
 )
 from bridge.journals.postgres.wal.slot_copy import SlotCopy
-from bridge.journals.postgres.wal.slot_creation import create_slot, drop_slot
+from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.journals.postgres.wal.unfit_tables import rows_of_members
 from bridge.journals.postgres.wal.unlisted_tables import for_backfill, unlisted_rows
@@ -73,8 +73,8 @@ _KEEP_ALIVE_SHARE = 0.25
 class WalJournal(PostgresReader):
     """A `JournalReader` of a table that names its reader; the role needs REPLICATION.
 
-    ``start: now`` means the slot's start. A slot that has advanced past the backfill's snapshot is
-    recreated. Without `writes_checkpoint` it is left alone, and the whole table is read instead.
+    ``start: now`` means the slot's start. A slot that has advanced past the backfill's snapshot
+    gets a new one. Without `writes_checkpoint` it is left alone, and the whole table is read.
     That does not apply to events without sequence numbers, whose only copy may be in the slot: a
     new cursor starts where the slot is.
     """
@@ -110,10 +110,11 @@ class WalJournal(PostgresReader):
             inspect(conn, self._table).require_fit()
             self._barrier.reset(identity.timeline)
             self._barrier.wait_for_current(conn)
+            if cursor is None:
+                slot = self._renew_backfill(conn, catch_up, names, slot)
+                identity = self._witness.establish(conn, None)
             self._session = session = self._open(conn, catch_up, names, slot, cursor, watch)
             position = self._first_position(session) if cursor is None else cursor.position
-            if cursor is None:  # the slot may be new
-                identity = replace(identity, log=self._state.log_position(conn))
             remap = session.originals.remap if self._table.numbers_events else None
             return Attached(identity, position, self._begin(session, position), remap)
 
@@ -163,6 +164,21 @@ class WalJournal(PostgresReader):
         names, slot = require_slot(conn, self._table)
         require_undamaged(self.display_name, slot, slot_status(conn, names))
 
+    def _renew_backfill(
+        self, conn: Connection[TupleRow], lock: Connection[TupleRow], names: WalNames, slot: Slot
+    ) -> Slot:
+        """List the table again if the slot has advanced, unless another shard has just done so."""
+        lists = self._renews and self._start != "now" and not self._table.numbers_events
+        if not lists or (slot_status(conn, names).confirmed or 0) <= slot.began:
+            return slot
+        with lock.transaction():
+            lock.execute(names.statement("lock_backfill").encode())
+            if (current := require_slot(conn, self._table)[1]) != slot:
+                return current
+            # A restored cursor would skip the new backfill's rows.
+            conn.execute(names.statement("forget_witnesses").encode())
+            return create_slot(conn, self._url, names, self._start)
+
     def _open(
         self,
         conn: Connection[TupleRow],
@@ -178,13 +194,9 @@ class WalJournal(PostgresReader):
             isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
         )
         numbering = numbering_of(conn, names)
-        if from_table and (now.confirmed or 0) > slot.began and numbering is None:
-            if not self._renews:
-                queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
-                slot = replace(slot, began=now.flushed)
-            elif cursor is None:
-                drop_slot(conn, names)  # a restored cursor would skip the new backfill's rows
-                slot = create_slot(conn, self._url, names, self._start)
+        if from_table and (now.confirmed or 0) > slot.began and not (numbering or self._renews):
+            queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
+            slot = replace(slot, began=now.flushed)
         rows = WalRowConverter(
             conn, self._table, names, self._queries, self._limits, receipts=self._renews
         )

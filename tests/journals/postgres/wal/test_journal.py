@@ -238,6 +238,26 @@ def test_a_reset_reader_on_an_advanced_slot_gets_everything_once(shop: Shop) -> 
     assert keys(reset_reader.poll()) == [("p", nr) for nr in range(1, 6)]
 
 
+def test_a_reset_reader_keeps_deleted_events_and_invalidates_earlier_cursors(shop: Shop) -> None:
+    reading = caught_up(shop)
+    shop.release(reading.cursor)
+    shop.fill("p", 2, 2)
+    shop.fill("gone", 1, 1)
+    shop.run("DELETE FROM events WHERE persistence_id = 'gone'")
+    assert keys(Reading(shop).poll()) == [("p", 1), ("p", 2), ("gone", 1)]
+    with pytest.raises(OperatorError, match="witness"):
+        reading.restart()
+
+
+def test_reset_readers_that_start_together_share_one_backfill(shop: Shop) -> None:
+    shop.release(caught_up(shop).cursor)
+    with ThreadPoolExecutor() as pool:
+        readers = list(pool.map(Reading, [shop] * 3))
+    for reading in readers:
+        reading.restart()
+        assert keys(reading.poll()) == [("p", 1)]
+
+
 def test_backfill_and_wal_meet_without_a_gap_under_concurrent_writes(database_url: str) -> None:
     with psycopg.connect(database_url, autocommit=True) as conn:
         conn.execute(
