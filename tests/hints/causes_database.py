@@ -94,6 +94,35 @@ def too_few_slots(scene):
     return {"raise max_replication_slots": lambda: restart_with(10)}
 
 
+@stops_with("database-settings", "gtids")
+def gtids_being_turned_off(scene):
+    def turn_on():
+        scene.sql("SET GLOBAL gtid_mode = ON")
+
+    scene.begin()
+    scene.relay = scene.start()
+    scene.await_events(scene.relay)
+    scene.stack.callback(turn_on)
+    scene.sql("SET GLOBAL gtid_mode = ON_PERMISSIVE")
+    scene.add("gone", delete=True)
+    return {"set it to ON": turn_on}
+
+
+@stops_with("setup", "sqlite+store")
+def file_uri(scene):
+    scene.begin()
+    scene.set(url=scene.url.replace(":///", ":///file:"))
+    return {"write sqlite:////absolute/path": lambda: scene.set(url=scene.url)}
+
+
+@stops_with("event-unreadable", "mongodb")
+def document_without_an_entity(scene):
+    scene.bridge.call("init")
+    scene.add("b")
+    scene.events.update_one({}, {"$rename": {"persistenceId": "id"}})
+    return {"fix it": lambda: scene.events.update_one({}, {"$rename": {"id": "persistenceId"}})}
+
+
 @stops_with("unsupported", "wal")
 def pooler_without_replication(scene):
     scene.begin()

@@ -1,6 +1,8 @@
 """Causes in the brokers, the topics, the cursors and the schema registry."""
 
 import re
+import subprocess
+from dataclasses import replace
 from functools import partial
 from unittest.mock import patch
 
@@ -9,6 +11,8 @@ from ruamel.yaml import YAML
 
 from bridge.ops.reanchor.reset import CursorReset
 from tests.hints.table import COMMANDS, stops_with
+from tests.hostile.relays import Relay
+from tests.services.kafka_jars import kafka_jars
 from tests.services.ports import reserve_port
 from tests.services.registry_mock import mock_registry
 from tests.waiting import wait_until
@@ -132,6 +136,48 @@ def second_relay(scene):
     scene.await_events(first := scene.start())
     scene.flags = ["--until-caught-up"]
     return {"stop them first": first.terminate}
+
+
+@stops_with("fenced")
+def relay_that_starts_during_a_single_run(scene):
+    scene.begin()
+    scene.expected["b"] = list(range(1000))
+    scene.write("b", *scene.expected["b"])
+    other = scene.bridge.but_for("relay.batch_max_records", 500, "other")
+    scene.set("relay", batch_max_records=1)
+    scene.relay = scene.start("--until-caught-up")
+    wait_until(lambda: len(scene.records()) > 1, 60, "it publishes")
+    scene.relay.pause()
+    successor = scene.stack.enter_context(Relay(replace(other, log=other.log.with_stem("other"))))
+    scene.await_events(successor)
+    scene.relay.resume()
+
+    def leave():
+        scene.add()
+        scene.await_events(successor)
+
+    return {"leave this one stopped": leave, "If no other relay runs": successor.terminate}
+
+
+@stops_with("kafka-open-transaction")
+def open_transaction_of_another_producer(scene):
+    scene.begin()
+    settings = {"transactional.id": f"{scene.app}-other", "transaction.timeout.ms": 180_000}
+    producer = Producer({"bootstrap.servers": scene.servers, **settings})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(_internal(scene, "parked"), b"value", b"foreign", partition=0)
+    assert producer.flush(60) == 0
+    scene.flags = ["--until-caught-up"]
+
+    def show():
+        [arguments] = re.findall(r"`kafka-transactions.sh ([^`]+)`", scene.hint)
+        tool = ["java", "-cp", f"{kafka_jars()}/*", "org.apache.kafka.tools.TransactionsCommand"]
+        command = [*tool, *arguments.replace("BROKER", scene.servers).split()]
+        _, *producers = subprocess.check_output(command, text=True).splitlines()
+        assert sum(row.split()[-1].isdigit() for row in producers) == 1  # its first offset
+
+    return {"If this repeats": show, "what to abort": lambda: producer.abort_transaction(60)}
 
 
 @stops_with("paused")

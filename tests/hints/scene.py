@@ -3,10 +3,13 @@
 import json
 import re
 import shlex
+import time
 from collections import defaultdict
 from contextlib import ExitStack
 from functools import cached_property
 from unittest.mock import patch
+
+from pymongo import MongoClient
 
 from bridge.writer import Event, append
 from tests.hostile.relays import Relay
@@ -152,3 +155,19 @@ class Scene(OutboxStage):
     def _at_a_terminal(self, command):
         with patch("sys.stdin"), patch("click.confirm"):
             return self.bridge.end_of_call(*command)
+
+
+class MongodbScene(Scene):
+    """The collection `events` of actor-ts takes the table's place."""
+
+    def __init__(self, request, url, servers, journal):
+        super().__init__(request, "sqlite://", servers, journal | {"url": url})
+        self.events = self.stack.enter_context(MongoClient(url)).get_database()["events"]
+        self.events.create_index([("persistenceId", 1), ("sequenceNr", 1)], unique=True)
+
+    def add(self, key="a"):
+        n = len(self.expected[key]) + 1
+        event = {"persistenceId": key, "sequenceNr": n, "payload": json.dumps({"n": n})}
+        self.events.insert_one(event | {"tags": ["order"], "timestamp": int(time.time() * 1000)})
+        self.expected[key].append(n)
+        return n

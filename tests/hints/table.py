@@ -9,6 +9,8 @@ _JOURNALS = {
     "wal": ("postgres", {}),
     "gaps": ("mariadb", {"ordering": "gaps"}),
     "binlog": ("mariadb", {}),
+    "gtids": ("mysql", {}),
+    "mongodb": ("mongodb", {"layout": "actor-ts", "ordering": "auto"}),
     "sqlite": ("sqlite", {"ordering": "auto"}),
 }
 
@@ -92,22 +94,11 @@ FOLLOWED_ELSEWHERE = {
 }
 
 NOT_CAUSED = {
+    "a relay that has started waits without a limit": ("database-standbys",),
     "the default of its class, for a fault without a known cause or remedy": (
-        "setup",
         "unavailable",
         "operator",
         "internal",
     ),
-    "the hint is to leave the relay stopped": ("fenced",),
-    "the hint is a `pip install`, which would change the tests' environment": ("extra-missing",),
-    "it needs a store without SQL, or a full disk": ("event-unreadable", "local-disk"),
-    "it needs MySQL's GTIDs or a store without SQL; other settings give journal-unfit": (
-        "database-settings",
-    ),
-    "a lone relay waits for it without a limit, unless it has --until-caught-up": (
-        "kafka-open-transaction",
-        "database-standbys",
-    ),
-    "it takes 60 s, and a relay that recreates its slot after a reset": ("transaction-blocks",),
 }
 """A relay can stop with these, and no test follows their hints."""

@@ -6,8 +6,8 @@ from typing import get_args
 import pytest
 
 from bridge.errors import ErrorCode
-from tests.hints import causes_database, causes_kafka, causes_log  # noqa: F401 - they fill `CASES`
-from tests.hints.scene import Scene
+from tests.hints import causes_database, causes_kafka, causes_log, causes_machine  # noqa: F401
+from tests.hints.scene import MongodbScene, Scene
 from tests.hints.table import CASES, COMMANDS, FOLLOWED_ELSEWHERE, NO_RELAY_STOPS, NOT_CAUSED
 from tests.services.mysql import READABLE_LOG
 from tests.services.secured_kafka import start_secured_kafka
@@ -24,16 +24,19 @@ def scene(request, case, kafka, tmp_path):
     fixture, server = request.getfixturevalue, None
     if case.database == "sqlite":
         url = f"sqlite:///{tmp_path}/journal.db"
-    elif case.database == "mariadb":
-        server = fixture("shared_mysql")("mariadb", **READABLE_LOG)
-        url = fixture("mysql_database")("mariadb", **READABLE_LOG)
+    elif case.database in ("mariadb", "mysql"):
+        server = fixture("shared_mysql")(case.database, **READABLE_LOG)
+        url = fixture("mysql_database")(case.database, **READABLE_LOG)
+    elif case.database == "mongodb":
+        url = fixture("mongodb_url")
     elif case.servers == "own database":
         server = fixture("private_postgres")({"fsync": "off"})
         url = server.create_database()
     else:
         url = fixture("database_url")
     broker = fixture("secured_kafka").broker if case.servers == "secured broker" else kafka
-    created = Scene(request, url, broker.bootstrap_servers, case.journal)
+    kind = MongodbScene if case.database == "mongodb" else Scene
+    created = kind(request, url, broker.bootstrap_servers, case.journal)
     created.server = server
     with created.stack:
         yield created

@@ -719,7 +719,7 @@ def _takeover_error(settings: RelaySettings, rival: str) -> FencedError:
     """Return the error for a shard that another relay has taken over."""
     return FencedError(
         f"journal {settings.journal}: relay {rival} has taken over",
-        "one relay per journal and shard: leave this one stopped",
+        "leave this one stopped. If no other relay runs for the journal, start it again",
     )
 
 

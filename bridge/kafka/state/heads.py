@@ -299,7 +299,7 @@ def _usable() -> Iterator[None]:
     except sqlite3.Error as e:
         raise UnavailableError(
             f"the local cache of published heads cannot be used: {e}",
-            "check the free space in relay.cache_dir; the cache can be deleted",
+            "free disk space in TMPDIR and relay.cache_dir; the cache can be deleted",
             code="local-disk",
         ) from e
 

@@ -119,10 +119,11 @@ class StatePartition:
             unless_finished.pop_all()
         slot.client = reader
 
-    def _hidden(self, _tp: PartitionId, reached: int, end: int) -> UnavailableError:
+    def _hidden(self, tp: PartitionId, reached: int, end: int) -> UnavailableError:
         return UnavailableError(
             f"{self.display_name}: committed records end at offset {reached}, the partition at "
             f"{end}: an open transaction of another producer hides the rest",
-            "`kafka-transactions.sh find-hanging` names it; it ends by its time-out or an abort",
+            "it ends by its time-out or an abort; `kafka-transactions.sh --bootstrap-server BROKER "
+            f"describe-producers --topic {tp[0]} --partition {tp[1]}` shows its producer",
             code="kafka-open-transaction",
         )

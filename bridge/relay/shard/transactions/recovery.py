@@ -371,13 +371,15 @@ def _why_not_ready(unsettled: Unsettled, unconfirmed: Sequence[PartitionId]) -> 
             f"Kafka had left a transaction open in {len(unsettled.hanging)} partitions, "
             f"{topic}[{partition}] among them; it was aborted",
             "nothing is lost: the shard's next producer or start writes its committed records "
-            "again. If this repeats, run `kafka-transactions.sh find-hanging`",
+            "again. If this repeats, `kafka-transactions.sh --bootstrap-server BROKER "
+            f"describe-producers --topic {topic} --partition {partition}` shows what to abort",
         )
     for (topic, partition), offset in unsettled.hidden.items():
         return _next_producer(
             f"Kafka: another producer's open transaction at offset {offset} of "
             f"{topic}[{partition}] hides the outcome of the shard's last transactions",
-            "the shard starts when it has ended; `kafka-transactions.sh find-hanging` names it",
+            "the shard starts when it has ended; `kafka-transactions.sh --bootstrap-server BROKER "
+            f"describe-producers --topic {topic} --partition {partition}` shows its producer",
         )
     for topic, partition in unconfirmed:
         return _next_producer(
