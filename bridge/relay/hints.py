@@ -4,6 +4,7 @@ import re
 
 from bridge.config import Config
 from bridge.errors import BridgeError
+from bridge.journals.shared.witness import IF_LOG_GAP
 
 __all__ = ["complete_hint"]
 
@@ -14,17 +15,17 @@ _FOR_ONE_JOURNAL = re.compile(
 )
 _IF_UNKNOWN = "If reanchor asks about old rows, add `--if-unknown publish` or `--if-unknown skip`"
 _IF_NO_START = "If reanchor refuses `start: now`, set `start: beginning` to publish old rows too"
-_IF_GAP = "If reanchor reports a gap in the log, add `--drop-events` to give up its deleted rows"
 
 
 def complete_hint(error: BridgeError, config: Config, name: str) -> None:
     """Change the hint of an error of this journal; a second call changes nothing."""
     journal, hint = config.journals[name], error.hint or ""
     if _REANCHOR in hint and "--if-unknown" not in hint:
+        hint = hint.replace(f". {IF_LOG_GAP}", "")
         if journal.capabilities.numbers_events and error.code.startswith("log-"):
             hint = hint.replace(_REANCHOR, "`bridge cursors reanchor --drop-events`")
         elif journal.capabilities.reads_log:
-            hint += f". {_IF_GAP}"
+            hint += f". {IF_LOG_GAP}"
         if journal.start == "now" and not journal.capabilities.numbers_events:
             hint += f". {_IF_NO_START}"
         hint += f". {_IF_UNKNOWN}"

@@ -27,6 +27,8 @@ def dropped_log(scene):
     scene.add("gone", delete=True, arrives=False)
     lose_log(scene)
     scene.add()
+    checked = scene.bridge.end_of_call("check", "--connect").out
+    assert "reanchor" not in checked or "--drop-events" in checked, checked
 
 
 @stops_with("log-lost", "wal")

@@ -62,6 +62,7 @@ def _lose_a_topic(outbox, log):
     refused = outbox.bridge.end_of_run("relay", "--until-caught-up")
     assert (refused.code, "`bridge cursors reanchor`" in refused.err) == (6, True)
     outbox.bridge.call("cursors", "reanchor", "--yes")
+    assert "reanchor" in outbox.bridge.end_of_call("verify", "--json").json["coverage"]["given_up"]
     assert outbox.consumed() == outbox.written
     assert left_by_clean_up(outbox) == []
     assert outbox.consumed() == outbox.written

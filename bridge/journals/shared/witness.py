@@ -25,6 +25,7 @@ __all__ = [
     "AFTER_FLUSH",
     "FLUSHED",
     "FLUSHED_KEY",
+    "IF_LOG_GAP",
     "NO_TIMELINE",
     "REANCHOR",
     "FlushedError",
@@ -35,6 +36,7 @@ __all__ = [
     "require_same",
 ]
 
+IF_LOG_GAP = "If reanchor reports a gap in the log, add `--drop-events` to give up its deleted rows"
 REANCHOR = (
     "run `bridge cursors reanchor`: it reports how journal and topics differ, and lets relays "
     "resume. If you have emptied the journal on purpose, delete its topics or choose another `app` "

@@ -113,8 +113,9 @@ def _hidden(tp: PartitionId, _reached: int, end: int) -> UnavailableError:
     topic, partition = tp
     return UnavailableError(
         f"Kafka: {topic}[{partition}] returns no committed records up to offset {end}",
-        "`kafka-transactions.sh find-hanging` names an open transaction that hides them; "
-        "wait for its time-out, or abort it",
+        "wait for the time-out of the open transaction that hides them; `kafka-transactions.sh "
+        f"--bootstrap-server BROKER describe-producers --topic {topic} --partition {partition}` "
+        "shows what to abort",
         code="kafka-open-transaction",
     )
 

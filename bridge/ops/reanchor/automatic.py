@@ -1,16 +1,13 @@
 """``relay.on_database_change: reanchor``: a relay re-anchors its journal without an operator."""
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import closing, suppress
-from itertools import groupby
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import LossCause
-from bridge.core.model.rows import persistence_id_text
-from bridge.envelope.lost_events import LostEvent, LostEvents
-from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, FencedError, OperatorError
 from bridge.journals.registry import open_health
 from bridge.journals.shared.witness import FlushedError
@@ -125,18 +122,8 @@ class _UnattendedReanchorer(Reanchorer):
         super()._finish({**notes, **self._loss})
 
     def _report_loss(self) -> None:
-        ledger = self._context.ledger()
-        lost = LostEvents.of(self._newly_lost(ledger), time.time_ns() // 1_000_000)
+        lost = LostEvents.of(self._newly_lost(), time.time_ns() // 1_000_000)
         # An interrupted run has noted its whole loss, and may since have marked a part as known.
         if lost.count and not any(cursor.resharding for cursor in self._cursors):
             report_loss(_log.error, LossCause.DATABASE, **lost.as_json())
             self._loss = lost.notes()
-
-    def _newly_lost(self, ledger: ParkedLedger) -> Iterator[LostEvent]:
-        """Yield the lost events that no earlier re-anchoring has reported."""
-        for (pid, number), group in groupby(self._comparison.lost(), key=lambda one: one[:2]):
-            event = LostEvent(persistence_id_text(pid), number)
-            topics = [record.topic for record in group]
-            # Two records in one topic: the number was used again, and that event is lost too.
-            if not ledger.has_lost(*event) or len(set(topics)) < len(topics):
-                yield event

@@ -1,17 +1,20 @@
 """Re-anchor a journal: compare it with its topics, and publish what they lack."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
+from itertools import groupby
 from typing import TextIO
 
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
 from bridge.core.model.losses import LossCause
+from bridge.core.model.rows import persistence_id_text
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
 from bridge.envelope.given_up import given_up_note
+from bridge.envelope.lost_events import LostEvent
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
@@ -32,6 +35,10 @@ __all__ = ["Reanchorer"]
 _NOT_RECOVERED = (
     "not compared: events that are neither in the table nor in the retained log; if the relay "
     "had not published them, they are lost"
+)
+_TOPIC_DELETED = (
+    "not compared: events of a deleted topic whose rows are gone too; if there are any, they are "
+    "lost for the consumers that had not read them"
 )
 _WITHOUT_TRIGGER = (
     "not compared: rows that were written and deleted{or_marked} while no trigger existed, or that "
@@ -140,9 +147,11 @@ class Reanchorer(CursorReset):
         """
         self.require_decided()
         self._store_renumbering()
-        notes = dict(self._comparison.notes)
+        notes, now_ms = dict(self._comparison.notes), time.time_ns() // 1_000_000
         if self._unseen() or self._skips_rows():
-            notes |= given_up_note(LossCause.REANCHOR, time.time_ns() // 1_000_000)
+            notes |= given_up_note(LossCause.REANCHOR, now_ms)
+        if self.findings.lost and any(self._newly_lost()):
+            notes |= given_up_note(LossCause.DATABASE, now_ms)
         self._begin(notes)
         if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
             self.close()
@@ -181,6 +190,10 @@ class Reanchorer(CursorReset):
             unseen = unseen or [_NOT_RECOVERED]
         if self._comparison.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
+        topics = (topic for cursor in self._cursors for topic in cursor.topics)
+        is_deleted = any(self._start.topic_ids.get(one.name) != one.topic_id for one in topics)
+        if is_deleted and trigger_numbers_events(self._context.config, self._context.name):
+            unseen.append(_TOPIC_DELETED)
         return unseen
 
     def _bypassed(self) -> list[str]:
@@ -195,6 +208,16 @@ class Reanchorer(CursorReset):
         """Return whether the operator has decided to skip rows that may be unpublished."""
         unknown = map(self.findings.count, (Difference.UNKNOWN, Difference.UNKNOWN_AGE))
         return self._if_unknown == "skip" and any((*unknown, self._comparison.uncertain))
+
+    def _newly_lost(self) -> Iterator[LostEvent]:
+        """Yield the lost events that no earlier re-anchoring has reported."""
+        ledger = self._context.ledger()
+        for (pid, number), group in groupby(self._comparison.lost(), key=lambda one: one[:2]):
+            event = LostEvent(persistence_id_text(pid), number)
+            topics = [record.topic for record in group]
+            # Two records in one topic: the number was used again, and that event is lost too.
+            if not ledger.has_lost(*event) or len(set(topics)) < len(topics):
+                yield event
 
     def _store_renumbering(self) -> None:
         numbers = self._comparison.renumbering

@@ -94,6 +94,7 @@ def test_relaying_resumes_from_a_restored_file_with_new_writes(
     assert ids == Counter(once + ["a/2", "a/3"] * 2)
     report = json.loads(_bridge(config, "verify", "--json"))
     assert (report["lost"], report["late"]) == (3, 2)
+    assert list(report["coverage"]["given_up"]) == ["events_lost"]
 
 
 def test_a_parked_event_is_released_once_its_copy_is_corrected(

@@ -8,7 +8,7 @@ from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.mysql.db.server import release
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.witness import IF_LOG_GAP, REANCHOR
 from bridge.retry import attempts
 
 __all__ = [
@@ -35,7 +35,7 @@ class GoneError(OperatorError):
         super().__init__(
             what,
             "the log was purged or reset, or the server is one that lacks these transactions; "
-            f"run `bridge init`, which sets a new start position; {REANCHOR}",
+            f"run `bridge init`, which sets a new start position; {REANCHOR}. {IF_LOG_GAP}",
             code="log-lost",
         )
 

@@ -44,7 +44,7 @@ from bridge.journals.shared.aged_rows import (
 )
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.witness import IF_LOG_GAP, REANCHOR
 
 __all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering"]
 
@@ -71,7 +71,7 @@ def require_numbering(session: MysqlSession, reader: tuple[str, str], known: Num
     if why is not None:
         raise OperatorError(
             f"journal {reader[1]}: its start position in the binary log cannot be used: {why}",
-            f"run `bridge init`, which sets a new start position; {REANCHOR}",
+            f"run `bridge init`, which sets a new start position; {REANCHOR}. {IF_LOG_GAP}",
             code="log-lost",
         )
 

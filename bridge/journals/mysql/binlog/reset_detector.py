@@ -13,7 +13,7 @@ from bridge.journals.mysql.binlog.gtid_range import log_status
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, timeline, write_state
 from bridge.journals.mysql.db.statements import load
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.witness import IF_LOG_GAP, REANCHOR
 
 __all__ = ["NOTED_EVENT", "end_of_log", "note_event", "require_same_log"]
 
@@ -55,7 +55,8 @@ def require_same_log(session: MysqlSession, reader: tuple[str, str], display_nam
     raise OperatorError(
         f"journal {display_name}: the binary log was replaced: {event} is not in {file} "
         f"at {offset}",
-        f"it was reset; run `bridge init`, which sets a new start position; {REANCHOR}",
+        f"it was reset; run `bridge init`, which sets a new start position; {REANCHOR}. "
+        + IF_LOG_GAP,
         code="log-lost",
     )
 

@@ -21,6 +21,7 @@ from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, row_age, stored_source
 from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.shared.witness import IF_LOG_GAP
 from bridge.layouts import BRIDGE_COLUMNS
 from bridge.layouts.references import SCHEMA, TABLE
 
@@ -52,7 +53,8 @@ _OWN_XMIN = re.compile(r"((?:^|,)\d+):\d+")  # the second field of each entry in
 _RECREATE = (
     "run `bridge init`, which keeps a slot that can be read, and then `bridge cursors reanchor`, "
     "which publishes the events that the table or the slot still has. If a row in the slot cannot "
-    "be decoded, as after DROP PUBLICATION, this gives up the slot's events of deleted rows"
+    "be decoded, as after DROP PUBLICATION, this gives up the slot's events of deleted rows. "
+    + IF_LOG_GAP
 )
 PUBLICATION_KEY = "publication_version"
 SEALED_KEY = "sealed"
