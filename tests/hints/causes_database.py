@@ -108,6 +108,16 @@ def gtids_being_turned_off(scene):
     return {"set it to ON": turn_on}
 
 
+@stops_with("database-standbys", "wal", servers="own database")
+def stopped_standby(scene):
+    replica = scene.stack.enter_context(standby_of(scene.server))
+    scene.set(durability={"standbys": 1})
+    scene.begin()
+    replica.server.stop()
+    scene.add()
+    return {"bring the standbys back": replica.server.start}
+
+
 @stops_with("setup", "sqlite+store")
 def file_uri(scene):
     scene.begin()

@@ -94,7 +94,6 @@ FOLLOWED_ELSEWHERE = {
 }
 
 NOT_CAUSED = {
-    "a relay that has started waits without a limit": ("database-standbys",),
     "the default of its class, for a fault without a known cause or remedy": (
         "unavailable",
         "operator",
