@@ -38,11 +38,13 @@ class RecordsStart(Protocol):
 class RelistsRows(Protocol):
     """An `Installer` for a log, which may no longer have all rows of a table without numbers."""
 
-    def relist_rows(self, position: Position | None, /) -> None:
+    def relist_rows(self, position: Position | None, used: int, /) -> None:
         """If it has not, list the table's rows that precede the retained log as a new backfill.
 
         A new cursor then reads every row. No relay may run. A lost log is left to `install`.
 
         Args:
             position: that of the slowest cursor; None without cursors.
+            used: the highest sequence number of the cursors that the database rejects. A new cursor
+                must count from above it, or be refused until `install` has run.
         """

@@ -26,6 +26,7 @@ from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.marked_rows import describe_marked_rows
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
+from bridge.ops.reanchor.start_point import last_rejected_number
 from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.verify.run import verify
 from bridge.relay.clean_up_proof import revoke_proofs
@@ -175,7 +176,8 @@ class Reanchorer(CursorReset):
     def _prepare(self) -> None:
         if isinstance(installer := self._context.open_installer(), RelistsRows):
             slowest = furthest_behind(self._cursors)
-            installer.relist_rows(slowest.position if slowest else None)
+            used = last_rejected_number(self._context, self._cursors)
+            installer.relist_rows(slowest.position if slowest else None, used)
 
     def _after_reset(self) -> None:
         if self._reads_log:

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -17,7 +17,7 @@ from bridge.errors import OperatorError, SetupError
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.ops.context import JournalContext
 
-__all__ = ["StartPoint", "find_start_point"]
+__all__ = ["StartPoint", "find_start_point", "last_rejected_number"]
 
 _RESET_HINT = "delete the journal's topics and publish it again"
 
@@ -107,6 +107,18 @@ def find_start_point(
     return StartPoint(cursor, ids, unproven)
 
 
+def last_rejected_number(context: JournalContext, cursors: Sequence[Cursor]) -> int:
+    """Return the highest sequence number that a relay gave under a cursor that cannot continue."""
+    last = 0
+    for cursor in cursors if context.journal.capabilities.numbers_events else ():
+        with closing(context.open_probe()) as reader:
+            try:
+                reader.attach(cursor)
+            except (OperatorError, SetupError):
+                last = max(last, last_number(cursor.position))
+    return last
+
+
 def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
     """Return the current topic ids. A topic may have been restored, but not repartitioned."""
     stored = {topic.name: topic for cursor in cursors for topic in cursor.topics}
@@ -117,12 +129,9 @@ def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
 
 
 def _attached(context: JournalContext, cursors: Sequence[Cursor]) -> Attached:
-    reader = context.open_probe()
-    with closing(reader):
-        # A reader that sees a cursor fail refuses to count from the same numbers again.
-        for cursor in cursors if context.journal.capabilities.numbers_events else ():
-            with suppress(OperatorError, SetupError):
-                reader.attach(cursor)
+    # A binlog reader that sees a cursor fail refuses to count from the same numbers again.
+    last_rejected_number(context, cursors)
+    with closing(context.open_probe()) as reader:
         return reader.attach(None)
 
 

@@ -65,7 +65,7 @@ class BinlogInstaller(MysqlInstaller):
             refuse(check_primary(session))
             request_start(session, self._relay, PURGED)
 
-    def relist_rows(self, position: Position | None, /) -> None:
+    def relist_rows(self, position: Position | None, _used: int, /) -> None:
         """Implement `RelistsRows`."""
         if not (isinstance(position, BinlogPosition) and self.is_start_purged()):
             return

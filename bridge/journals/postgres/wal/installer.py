@@ -181,11 +181,11 @@ class WalInstaller(PostgresInstaller):
         has_backfill = slot is not None and (now.confirmed or 0) <= slot.began
         return record if has_backfill else replace(record, has_unknown_age=False)
 
-    def relist_rows(self, _position: Position | None, /) -> None:
+    def relist_rows(self, _position: Position | None, used: int, /) -> None:
         """Implement `RelistsRows`."""
         with self._with_slot() as (conn, names):
-            if self._table.tables and _is_intact(conn, self._table, names):
-                relist_rows(conn, self._url, names, self._start)
+            if _is_intact(conn, self._table, names):
+                relist_rows(conn, self._url, names, self._start, used)
 
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""

@@ -156,15 +156,19 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
     return slot
 
 
-def relist_rows(conn: Connection[Any], url: str, names: WalNames, start: str) -> None:
+def relist_rows(conn: Connection[Any], url: str, names: WalNames, start: str, used: int) -> None:
     """If the slot has advanced, move the boundary between the backfill and the stream to there.
 
     The backfill gets the rows of a snapshot, except those that the stream has: it is read after the
     snapshot, so it has all that were committed since the boundary.
+
+    It gets new sequence numbers. So this is also done if a restored database would repeat `used`.
     """
     slot, confirmed = require_slot(conn, names.table)[1], slot_status(conn, names).confirmed or 0
     earlier = numbering_of(conn, names)
-    if earlier is None or earlier.start != start or confirmed <= slot.began:
+    if earlier is None or earlier.start != start:
+        return
+    if used <= earlier.last and (confirmed <= slot.began or not names.table.tables):
         return
     conn.execute(names.statement("begin_as_of").encode())
     for statement in ("unfiltered", "forget_backfill"):
