@@ -10,12 +10,13 @@ from itertools import islice
 from typing import Any
 
 from bridge.core.model.cursor import Cursor, EventDigest, LastEvents
+from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import WatermarkPosition
-from bridge.core.model.rows import JournalRow, RowKey
+from bridge.core.model.rows import JournalRow, RowKey, UnreadableRow
 from bridge.core.relay.batching import BatchStep, EncodedBlock
 from bridge.errors import shortened
 
-__all__ = ["KEPT_EVENTS", "is_witnessed", "last_events_after", "sign_of_restore"]
+__all__ = ["KEPT_EVENTS", "is_witnessed", "last_events_after", "sign_in_log", "sign_of_restore"]
 
 KEPT_EVENTS = 16
 """Enough that an application rarely deletes all of them, few enough for every cursor."""
@@ -76,6 +77,22 @@ def sign_of_restore(
         f"event {_shown(*missing[:2])} was published and is gone, and the last event before the "
         f"cursor, {_shown(*newest)}, is not among the last {KEPT_EVENTS} that the relay read"
     )
+
+
+def sign_in_log(cursor: Cursor, logged: Sequence[JournalRow]) -> str | None:
+    """Do as `sign_of_restore` for events that the relay numbers, which no table finds by number.
+
+    Args:
+        logged: the log's last events before the cursor, of all shards, oldest first.
+    """
+    rows = dict(enumerate(logged, last_number(cursor.position) - len(logged) + 1))
+    for pid, number, digest in cursor.last_events.events if cursor.last_events else ():
+        if digest is None or (row := rows.get(number)) is None or isinstance(row, UnreadableRow):
+            continue
+        if (row.persistence_id, _digest(row)) != (pid, digest):
+            causes = "the database was restored, or `columns` has changed"
+            return f"the log has another event in place of {_shown(pid, number)}: {causes}"
+    return None
 
 
 def _newest_digests(steps: Sequence[BatchStep[Any]]) -> Iterator[EventDigest]:

@@ -6,6 +6,7 @@ the cursor, and is never ahead of it.
 
 import time
 from collections import deque
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -15,6 +16,7 @@ from psycopg.rows import TupleRow
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.numbering import counted, with_numbers
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
+from bridge.core.model.restore_digests import KEPT_EVENTS, is_witnessed, sign_in_log
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers import postgres
@@ -35,7 +37,7 @@ from bridge.journals.postgres.wal.originals import WalOriginals, logged_original
 from bridge.journals.postgres.wal.publication_watch import TableWatch
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
-from bridge.journals.postgres.wal.rows import WalRowConverter
+from bridge.journals.postgres.wal.rows import UnfitRowsError, WalRowConverter
 from bridge.journals.postgres.wal.schema_names import SchemaNames
 from bridge.journals.postgres.wal.senders import copy_prefix, end_readers
 from bridge.journals.postgres.wal.slot import (
@@ -61,6 +63,7 @@ from bridge.journals.shared.log_silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.missing_rows import with_missing
 from bridge.journals.shared.numbering import Numbering, require_listed_columns, warn_of_older_rows
+from bridge.journals.shared.witness import mismatch
 
 __all__ = ["WalJournal"]
 
@@ -116,7 +119,7 @@ class WalJournal(PostgresReader):
             self._session = session = self._open(conn, catch_up, names, slot, cursor, watch)
             position = self._first_position(session) if cursor is None else cursor.position
             remap = session.originals.remap if self._table.numbers_events else None
-            return Attached(identity, position, self._begin(session, position), remap)
+            return Attached(identity, position, self._begin(session, position, cursor), remap)
 
     def read(self, position: Position, *, settle: bool) -> Page:
         session = self._live()
@@ -255,7 +258,9 @@ class WalJournal(PostgresReader):
         [(now_us,)] = session.conn.execute(session.names.statement("clock_us").encode())
         return WalPosition(confirmed, 0, now_us)
 
-    def _begin(self, session: "_Session", position: Position) -> list[RowKey]:
+    def _begin(
+        self, session: "_Session", position: Position, cursor: Cursor | None = None
+    ) -> list[RowKey]:
         now = slot_status(session.conn, session.names)
         require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
@@ -263,11 +268,19 @@ class WalJournal(PostgresReader):
                 listed_by = session.numbering.listed_by
                 require_listed_columns(self.display_name, listed_by, self._table.layout)
             return []
+        if position.lsn > now.flushed:
+            if self._renews:  # or a restart would be accepted once the WAL has passed the cursor
+                self._state.update(session.conn, lambda witnesses: dict.fromkeys(witnesses, ""))
+            raise mismatch(self._state.relay, f"its log ends before the cursor's {position}")
         if isinstance(conn := session.conn, postgres.Connection):  # no long query follows
             conn.timeout_s, conn.waiting = self._query_silence.limit_s, self._query_silence.waiting
         session.at, session.arrived, session.copy = position, None, SlotCopy(now)
+        earlier = max(now.confirmed or 0, position.lsn - KEPT_BYTES)
         if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys
-            session.reader.begin(position, position.lsn)
+            if cursor is None or is_witnessed(cursor):
+                session.reader.begin(position, position.lsn)
+            elif sign := sign_in_log(cursor, self._seek_past_events(session, position, earlier)):
+                raise mismatch(self._state.relay, sign)
             return []
         recent = deque[RowKey](maxlen=RECENT_EVENTS)
 
@@ -275,9 +288,19 @@ class WalJournal(PostgresReader):
             keys = session.rows.keys(passed, published=True)
             recent.extend(RowKey(key.persistence_id, key.sequence_nr) for key in keys)
 
-        earlier = max(now.confirmed or 0, position.lsn - KEPT_BYTES)
         session.reader.begin(position, earlier, keep_keys)
         return list(recent)
+
+    def _seek_past_events(
+        self, session: "_Session", position: WalPosition, earlier: int
+    ) -> list[JournalRow]:
+        """Seek to a position; return the last events before it, if their columns still fit."""
+        last = deque[WalRow](maxlen=KEPT_EVENTS)
+        earlier = max(earlier, session.slot.began)
+        session.reader.begin(position, earlier, last.extend, keys_only=False)
+        with suppress(UnfitRowsError):
+            return [event for row in last for event in session.rows.rows([row])[0]]
+        return []
 
     def _read_backfill(self, session: "_Session", position: BackfillPosition) -> Page:
         then = WalPosition(session.slot.began, 0, session.last_number)

@@ -90,11 +90,14 @@ class WalReader:
         position: WalPosition,
         earlier: int,
         take_passed: Callable[[list[WalRow]], None] = lambda _: None,
+        *,
+        keys_only: bool = True,
     ) -> None:
         """Seek to a position.
 
         Args:
             take_passed: gets the keys committed between `earlier` and it, in blocks, oldest first.
+            keys_only: otherwise it gets whole rows, one at a time.
         """
         self.close()
         self._stopped.clear()
@@ -109,9 +112,9 @@ class WalReader:
                     sort_key = self._commit, self._number + 1
                     if position.took(sort_key):
                         self._number += 1
-                        if row := self._decoder.decode(sort_key, message, keys_only=True):
+                        if row := self._decoder.decode(sort_key, message, keys_only=keys_only):
                             passed.append(row)
-                        if len(passed) == PASSED_ROWS:
+                        if len(passed) == PASSED_ROWS or not keys_only:
                             take_passed(passed)
                             passed = []
                     else:
