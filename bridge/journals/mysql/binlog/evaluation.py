@@ -102,7 +102,7 @@ class RowEvaluator:
         events: list[JournalRow] = []
         for _, group in groupby(rows, key=lambda row: id(row.logged.columns)):
             alike = list(group)
-            number = first + len(events)
+            number = first and first + len(events)  # 0: they are read again, and have receipts
             events += self._converted_here(alike) or self._converted_by_server(alike, number)
         return events
 
@@ -128,7 +128,7 @@ class RowEvaluator:
 
     def _converted_by_server(self, alike: Sequence[CommittedRow], first: int) -> list[JournalRow]:
         found = [pair for block in _blocks(alike) for pair in self._events(block)]
-        if found and self._adds_receipts:
+        if found and first and self._adds_receipts:
             add_receipts(self._session, self._table, [key for _, key in found], first)
         return [event for event, _ in found]
 

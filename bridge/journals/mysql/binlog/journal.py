@@ -14,6 +14,7 @@ from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.numbering import last_number, numbered
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
+from bridge.core.model.restore_digests import is_witnessed, sign_in_log
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
@@ -123,6 +124,8 @@ class BinlogJournal:
         if cursor is not None and cursor.identity.timeline != identity.timeline:
             with self._requesting_start(session, cursor.position):
                 self._require_same_transaction(live, cursor)
+        elif cursor is not None and live.numbering and not is_witnessed(cursor):
+            self._require_last_events(live, cursor)  # another server may log in another order
         position = self._first_position(live) if cursor is None else cursor.position
         if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
             require_listed_columns(self._table.table, live.numbering.listed_by, self._table.layout)
@@ -292,6 +295,13 @@ class BinlogJournal:
             page = replace(numbered(page), originals=partial(self._withheld.originals, logged))
         late = overtaken(live.session, self._table, page, live.last_skipped)
         return replace(page, late=late) if late else page
+
+    def _require_last_events(self, live: _Open, cursor: Cursor) -> None:
+        if isinstance(cursor.position, BinlogPosition):
+            with self._requesting_start(live.session, cursor.position):
+                live.log.begin(cursor.position, live.began)
+                if sign := sign_in_log(cursor, live.log.preceding):
+                    raise mismatch(self._reader, sign)
 
     def _require_same_transaction(self, live: _Open, cursor: Cursor) -> None:
         """Refuse a new primary whose log may continue with another transaction than the old one's.

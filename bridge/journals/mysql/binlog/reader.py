@@ -12,6 +12,7 @@ from weakref import WeakMethod
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, progress_key
+from bridge.core.model.restore_digests import KEPT_EVENTS
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.mysql.binlog.changes import Interpreter
@@ -62,6 +63,7 @@ class LogReader:
 
     Attributes:
         last_rows: the rows from which `events_of` made the last page.
+        preceding: the last events before the position of `begin`; empty if one may be missing.
     """
 
     def __init__(
@@ -72,6 +74,7 @@ class LogReader:
         events_of: Callable[[list[Any], int], list[JournalRow]],
     ) -> None:
         self.last_rows: list[Any] = []
+        self.preceding: list[JournalRow] = []
         self._events_of = events_of
         self._require_logged = require_logged
         self._transactions = transactions
@@ -188,13 +191,14 @@ class LogReader:
 
     def _read_recent(self, position: BinlogPosition, since: GtidState) -> list[RowKey]:
         earlier = BinlogPosition(since)
-        passed = deque[RowKey](maxlen=RECENT_EVENTS)
+        passed, last = deque[RowKey](maxlen=RECENT_EVENTS), deque[JournalRow](maxlen=KEPT_EVENTS)
         end, deadline = earlier, time.monotonic() + RECENT_READ_S
         rows: list[Any] = []
         room = _BLOCK.max_bytes
 
         def keep_keys() -> None:
-            passed.extend(RowKey(*row[:2]) for row in self._events_of(rows, 0))
+            last.extend(events := self._events_of(rows, 0))
+            passed.extend(RowKey(*row[:2]) for row in events)
             rows.clear()
 
         try:
@@ -213,6 +217,9 @@ class LogReader:
             self._end = end
         with suppress(OperatorError):
             keep_keys()
+            # Several sources are rewound separately, which can leave out transactions in between.
+            if self._end == position and position.taken.size - since.size <= RECENT_TRANSACTIONS:
+                self.preceding = list(last)
         return list(passed)
 
 
