@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from decimal import Decimal
+from enum import Enum
 from functools import lru_cache
 from typing import TypedDict
 from uuid import UUID
@@ -172,6 +173,7 @@ def _payload(payload: object) -> tuple[bytes, str]:
 def _model_json(payload: object) -> bytes:
     """Return a model as JSON, and warn if a typed handler would get other values."""
     model: type = type(payload)
+    _load_expired(payload)
     try:
         codec = codec_of(model)
         values = codec.dump(payload)
@@ -186,6 +188,22 @@ def _model_json(payload: object) -> bytes:
     if change := codec.silent_change(payload, values, encoded):
         _warn_once(model, change)
     return encoded
+
+
+def _load_expired(payload: object) -> None:
+    """Reload an ORM object that a commit has emptied. pydantic would write it as `{}`."""
+    state = getattr(payload, "_sa_instance_state", None)
+    if state is None or not state.expired:
+        return
+    try:
+        for name in state.mapper.column_attrs.keys():  # noqa: SIM118 - it iterates over values
+            getattr(payload, name)
+    except Exception as error:
+        raise FaultError(
+            "payload",
+            f"this {type(payload).__name__} has expired, and cannot be loaded again",
+            "append it before the session's commit, or call the session's refresh() first",
+        ) from error
 
 
 @lru_cache(maxsize=1024)
@@ -232,6 +250,8 @@ def _json_string(value: object) -> object:
         raise ValueError("a Decimal is NaN or infinite")
     if isinstance(value, UUID | Decimal | datetime.date | datetime.time | datetime.timedelta):
         return to_jsonable_python(value)
+    if isinstance(value, Enum):
+        return value.value
     if is_lazy_string(value):
         return str(value)
     raise TypeError(f"{type(value).__name__} is not JSON serializable")

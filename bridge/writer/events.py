@@ -51,9 +51,10 @@ class Event:
             is a model, it defaults to the name of its class.
         payload: a mapping, such as a `TypedDict`, is stored as JSON (UTF-8, no spaces, keys in
             their order), bytes as they are, a str as UTF-8. A UUID, Decimal, date, time,
-            datetime, timedelta or lazy string of Django's becomes a JSON string. Other values that
-            JSON does not have (NaN, sets, keys that are not str) are refused. A pydantic model or a
-            dataclass is stored as pydantic's JSON, with aliases; its validators do not run again.
+            datetime, timedelta or lazy string of Django's becomes a JSON string, and an `Enum` its
+            value. Other values that JSON does not have (NaN, sets, keys that are not str) are
+            refused. A pydantic model or a dataclass is stored as pydantic's JSON, with aliases; its
+            validators do not run again.
         tags: each becomes one topic; repeated ones count once, order is kept.
         metadata: string pairs that travel as record headers (``traceparent``, …). Keys are header
             tokens; ``content-type`` and names starting with ``ce_`` or ``bridge_`` are reserved.

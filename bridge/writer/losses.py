@@ -96,6 +96,9 @@ def _model_losses(
         if not issubclass(kind, read_as) or any(fields[name].key not in written for name in own):
             yield (), f"is {kind.__name__}, read as {read_as.__name__}"
     for name, field in fields.items():
+        is_orm_object = hasattr(model, "_sa_instance_state")
+        if is_orm_object and not (field.key in written or name in vars(model) or field.is_excluded):
+            yield (name,), "is left out, because the ORM has not loaded it"
         value = getattr(model, name, None)
         if field.is_read and field.key in written and not field.is_excluded:
             for path, why in _losses(value, written[field.key], field.annotation, config):

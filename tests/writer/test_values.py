@@ -3,6 +3,7 @@
 import dataclasses
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from enum import Enum
 from typing import Annotated, Any, NamedTuple
 from uuid import UUID
 
@@ -29,6 +30,8 @@ def stored(payload):
         (time(3, 4, 5), "03:04:05"),
         (timedelta(seconds=90), "PT1M30S"),
         (lazystr("grüß"), "grüß"),
+        (Enum("State", {"PAID": "paid"}).PAID, "paid"),
+        (Enum("Rate", {"FULL": Decimal("0.19")}).FULL, "0.19"),
     ],
 )
 def test_a_dict_and_a_model_write_a_value_alike(value, string):

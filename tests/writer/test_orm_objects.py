@@ -1,0 +1,53 @@
+"""An ORM object that a commit has expired is not stored as `{}` in silence."""
+
+import pytest
+from pydantic import BaseModel
+from sqlmodel import Field, Session, SQLModel, create_engine
+
+from bridge.writer import InvalidEventError
+from tests.logs.capture import capture_logs
+from tests.writer.test_values import stored
+
+
+class Parcel(SQLModel, table=True):
+    id: int = Field(primary_key=True)
+
+
+class Shipped(BaseModel):
+    parcel: Parcel
+
+
+@pytest.fixture
+def session():
+    engine = create_engine("sqlite://")
+    SQLModel.metadata.create_all(engine)
+    with Session(engine) as session:
+        yield session
+    engine.dispose()
+
+
+@pytest.fixture
+def expired(session):
+    session.add(parcel := Parcel(id=7))
+    session.commit()
+    return parcel
+
+
+def test_it_is_loaded_again(expired):
+    with capture_logs() as logs:
+        assert stored(expired) == '{"id":7}'
+    assert not logs
+
+
+def test_without_its_session_it_is_refused(session, expired):
+    session.close()
+    with pytest.raises(InvalidEventError, match="this Parcel has expired"):
+        stored(expired)
+
+
+def test_inside_another_model_it_is_reported(expired):
+    with capture_logs() as logs:
+        stored(Shipped(parcel=expired))
+    assert [line["change"] for line in logs] == [
+        "parcel.id is left out, because the ORM has not loaded it"
+    ]
