@@ -1,13 +1,18 @@
 """The app's configuration, which Django finds by itself."""
 
-from django.apps import AppConfig
+import re
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+from django.apps import AppConfig, apps
 from django.core import checks
 from django.core.management import get_commands
 from django.db.models import signals
 
 from bridge.django import receivers
 from bridge.django.checks import check_databases
-from bridge.django.routing import group_projection_models
+from bridge.django.routing import PROJECTION, group_projection_models
 
 __all__ = ["BridgeAppConfig"]
 
@@ -17,10 +22,42 @@ _EXTENDED_COMMANDS = (
     "bridge.django.management.commands.loaddata",
 )
 
+_NEEDS_MODELS = re.compile(
+    r"django\.db\..*|django\.core\.serializers|.*\.commands\.(dumpdata|flush|sqlsequencereset)"
+)
+"""The modules that dump, empty or create tables. Django has no hook for some of them, such as the
+copy of a test database for `serialized_rollback`, so the caller's name decides.
+"""
+
 
 class BridgeAppConfig(AppConfig):
+    """Hides its models from code that walks over all models. They are still found by name.
+
+    Such code would register them in the admin, which refuses composite keys, or import `Journal`
+    into the shell in place of the project's own.
+    """
+
     name = "bridge.django"
     label = "bridge"
+
+    def import_models(self) -> None:
+        super().import_models()
+        self.hidden_models, self.models = self.models, {}
+
+    def get_models(
+        self,
+        include_auto_created: bool = False,  # noqa: ARG002
+        include_swapped: bool = False,
+    ) -> Iterator[Any]:
+        """Also serve `makemigrations`, which alone asks for swapped models."""
+        caller = sys._getframe(1).f_globals.get("__name__", "")
+        is_shown = include_swapped or _NEEDS_MODELS.fullmatch(caller)
+        return iter(self.hidden_models.values() if is_shown else ())
+
+    def get_model(self, model_name: str, require_ready: bool = True) -> Any:
+        """Also find `PROJECTION`, because a router may look up the name that it is given."""
+        name = "projectionoffset" if model_name == PROJECTION else model_name.lower()
+        return apps.all_models[self.label].get(name) or super().get_model(name, require_ready)
 
     def ready(self) -> None:
         group_projection_models()
@@ -30,6 +67,6 @@ class BridgeAppConfig(AppConfig):
         checks.register(check_databases, "bridge")
         signals.pre_migrate.connect(receivers.create_tables_without_migrations, self)
         signals.post_migrate.connect(receivers.forget_witnesses_after_flush, self)
-        for model in self.get_models():
+        for model in self.hidden_models.values():
             if model is not self.get_model("ProjectionTable"):  # each dump has new row counts
                 signals.pre_save.connect(receivers.refuse_overwriting, model)

@@ -65,7 +65,7 @@ def changed_tables(alias: str, contents: Mapping[str, int | None]) -> set[str]:
 
 
 def models_by_table() -> dict[str, Any]:
-    """Return the model of each table that has one."""
+    """Return the model of each of the project's tables that has one."""
     models = apps.get_models(include_auto_created=True)
     return {table_of(model): model for model in models if not model._meta.proxy}
 

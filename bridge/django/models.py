@@ -7,7 +7,7 @@ not carry its witnesses, or a relay would take the loaded database for the one o
 
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
-from typing import Any, Final, Self
+from typing import Any, Final, NoReturn, Self
 
 from django.db import connections, models
 from django.db.models.expressions import RawSQL
@@ -36,7 +36,17 @@ dumped_contents: Final = ContextVar[Mapping[str, int | None] | None]("contents",
 """The result of `bridge.django.dump_contents`, which a running `dumpdata` adds to its output."""
 
 
+def _refuse_deleting(*_: object, **__: object) -> NoReturn:
+    raise models.ProtectedError(
+        "bridge's events cannot be deleted through the ORM. To remove published events on purpose, "
+        "use SQL: DELETE FROM bridge_events WHERE …",
+        set(),
+    )
+
+
 class _JournalQuerySet(models.QuerySet["Journal"]):
+    delete = _refuse_deleting
+
     def order_by(self, *fields: Any) -> Self:
         """Serve `dumpdata`, which sorts by "pk", with the events in the order of their inserts."""
         return super().order_by(*([RawSQL("ordering", ())] if fields == ("pk",) else fields))
@@ -56,6 +66,7 @@ class Journal(models.Model):
     timestamp_ms = models.BigIntegerField()
 
     objects = _JournalQuerySet.as_manager()
+    delete = _refuse_deleting
 
     class Meta:
         db_table = "bridge_events"

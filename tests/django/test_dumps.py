@@ -72,7 +72,7 @@ def test_flush_empties_the_tables_and_a_dump_restores_them_in_order(migrated, tm
     dumps = [_dump(tmp_path / "a.json"), _dump(tmp_path / "b.xml", use_base_manager=True)]
     for dump in dumps:
         _flush()
-        assert not any(one.objects.exists() for one in apps.get_app_config("bridge").get_models())
+        assert {one.objects.exists() for one in apps.all_models["bridge"].values()} == {False}
         _load(dump)
         _load(dump)
         assert _contents(migrated) == before

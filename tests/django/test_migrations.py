@@ -108,7 +108,7 @@ def test_an_installation_migrates_in_place(url, use, origin):
 def test_the_models_have_the_columns_of_the_tables():
     found = {
         model._meta.db_table: {f.column: f.null for f in model._meta.concrete_fields}
-        for model in apps.get_app_config("bridge").get_models()
+        for model in apps.all_models["bridge"].values()
     }
     tables = [bridge_events, *ProjectionTables(None).metadata.tables.values()]
     assert found.pop("bridge_projection_tables") == {

@@ -35,7 +35,8 @@ class _ConsistentDump(BaseCommand):
         excluded = options["exclude"] = [*(options.get("exclude") or ()), *_never_created(alias)]
         dumped = {
             model
-            for model in apps.get_models()
+            for app in apps.get_app_configs()
+            for model in app.get_models()
             if (not labels or _is_named(model, labels)) and not _is_named(model, excluded)
         }
         watched = [model for model in _PROGRESS if has_projections and model in dumped]
