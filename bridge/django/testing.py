@@ -1,5 +1,6 @@
 """Run projections in a Django test, on the test's own connection."""
 
+import operator
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -12,13 +13,14 @@ from django.apps import apps
 from django.core.signals import request_started
 from django.db.transaction import atomic
 
-from bridge.django.atomic import call_atomically, finish_here
+from bridge.django.atomic import call_atomically
 from bridge.django.databases import connection_of
 from bridge.django.routing import journal_alias
 from bridge.django.store import DjangoStore
 from bridge.errors import ConfigError
-from bridge.projections import Dispatcher, Event, Projection
-from bridge.projections.handlers.signatures import is_async
+from bridge.projections import Event, Projection
+from bridge.projections.handlers.calling import finish
+from bridge.projections.handlers.threads import thread_override
 from bridge.projections.waiting import WAIT_IN_ATOMIC
 from bridge.testing.tester import TOPIC
 
@@ -37,12 +39,17 @@ def apply_events(projection: Projection, events: Iterable[Event]) -> None:
         for argument in arguments:
             if projection.delivery == "exactly_once":
                 call_atomically(connection, partial(function, argument))
-            elif isinstance(function, Dispatcher):  # with a `tx` it stays on this thread
-                finish_here(function(argument, connection))
-            elif is_async(function):
-                async_to_sync(function)(argument)
-            else:
-                finish_here(function(argument))
+            elif (result := function(argument)) is not None:
+                async_to_sync(_finish_in_test)(result)
+
+
+async def _finish_in_test(result: object) -> None:
+    """Await a handler's result. A `Dispatcher` calls its plain functions on the test's thread."""
+    token = thread_override.set(sync_to_async(operator.call))
+    try:
+        await finish(result)
+    finally:
+        thread_override.reset(token)
 
 
 @contextmanager
@@ -89,7 +96,12 @@ class _InlineRunner:
         if not is_uncommitted:
             self.catch_up()
         if _heads(projection).get(str(persistence_id), 0) < sequence_nr:
-            why = WAIT_IN_ATOMIC if is_uncommitted else "no such event has one of its tags"
+            if not self._has_event(projection, str(persistence_id), sequence_nr):
+                why = "no such event has one of its tags"
+            elif self._is_applying:
+                why = "a handler waits for it, so list it first in run_inline(…)"
+            else:
+                why = WAIT_IN_ATOMIC
             raise TimeoutError(
                 f"projection {projection.name} has not applied event "
                 f"{str(persistence_id)!r}/{sequence_nr}: {why}"
@@ -125,8 +137,14 @@ class _InlineRunner:
                     ).save(using=alias)
         return len(events)
 
+    def _has_event(self, projection: Projection, persistence_id: str, sequence_nr: int) -> bool:
+        rows = _rows("Journal", self._journal)
+        rows = rows.filter(persistence_id=persistence_id, sequence_nr__gte=sequence_nr)
+        return any(set(row.tags) & set(projection.tags) for row in rows)
+
     def _open_blocks(self) -> int:
-        return len(connection_of(self._journal).atomic_blocks)
+        """Leave out those of a `TestCase`, which may open after `run_inline` has begun."""
+        return sum(not one._from_testcase for one in connection_of(self._journal).atomic_blocks)
 
 
 def _alias_of(projection: Projection) -> str:

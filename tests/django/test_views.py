@@ -113,6 +113,23 @@ def test_a_handler_may_wait_for_an_earlier_projection():
     with run_inline(first, second):
         second.wait_for_sync("anna", _append())
     assert _numbers() == [100, 101]
+    with run_inline(second, first), pytest.raises(TimeoutError, match="list it first"):
+        second.wait_for_sync("anna", _append())
+
+
+def test_it_may_begin_before_the_transaction_of_a_test_case():
+    projection = _projection()
+
+    class Case(TestCase):
+        def test_a_wait_after_the_commit(self):
+            assert self.client.post("/place").json() == {"numbers": [100]}
+
+        def test_a_wait_before_the_commit(self):
+            with pytest.raises(TimeoutError, match="non_atomic_requests"):
+                self.client.post("/place-atomically")
+
+    with run_inline(projection):
+        assert _run(Case, projection) == 2
 
 
 def test_a_real_wait_inside_an_atomic_block_gets_a_hint(caplog, monkeypatch):

@@ -5,9 +5,9 @@ the process could not exit.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
-from contextvars import copy_context
+from contextvars import ContextVar, copy_context
 from functools import partial
 from os import register_at_fork
 from queue import SimpleQueue
@@ -16,7 +16,10 @@ from typing import TypeAlias
 
 from bridge.projections.handlers.hosting import thread_scope
 
-__all__ = ["call_on_thread"]
+__all__ = ["call_on_thread", "thread_override"]
+
+thread_override = ContextVar[Callable[..., Awaitable[object]] | None]("override", default=None)
+"""Replaces `call_on_thread` where a test needs the calls on its own thread."""
 
 _Calls: TypeAlias = SimpleQueue[tuple[Callable[[], object], Future[object]]]
 
@@ -28,6 +31,8 @@ register_at_fork(after_in_child=_idle.clear)
 
 async def call_on_thread(function: Callable[..., object], *arguments: object) -> object:
     """Return a function's result. If this is cancelled, the function runs on unobserved."""
+    if override := thread_override.get():
+        return await override(function, *arguments)
     try:
         calls = _idle.pop()
     except IndexError:
