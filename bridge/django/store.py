@@ -173,10 +173,10 @@ class _DjangoDatabase(ReadModelDatabase):
             if unconfirmed and not isinstance(e, BusyError):  # it may have committed
                 _log.error("on_commit_dropped", number=unconfirmed, error=e.what)
             raise
-        if writes is not None:
-            writes.committed()
         if hooks:
             await backlog.run(hooks, self.like_a_request, self.max_idle_s or None)
+        if writes is not None:
+            await self.tracker.committed(writes)
 
     @contextmanager
     def like_a_request(self) -> Iterator[None]:

@@ -6,7 +6,7 @@ role may not read its table, which is logged.
 """
 
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -16,7 +16,7 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.django.table_names import FROM_START, is_own, quoted, savepoint, written_tables
-from bridge.errors import OperatorError
+from bridge.errors import BridgeError, OperatorError
 from bridge.logs import get_logger
 from bridge.projections.stores.control import PartitionStart, TagTopics
 from bridge.projections.stores.database import ReadModelDatabase
@@ -57,9 +57,6 @@ class BatchWrites:
                 self.new.add(table)
                 if self._has_earlier_rows(connection, table):
                     _warn(self.projection, f"{table} has rows before the first event changes it")
-
-    def committed(self) -> None:
-        self.recorded |= self.new
 
     def _has_earlier_rows(self, connection: Any, table: str) -> bool:
         """Return False also if the role may only insert, or if the name is no table."""
@@ -113,11 +110,15 @@ class TableTracker:
     async def read(self, projection: str) -> Mapping[str, int | None] | None:
         """Return each recorded table with its expected size; None if nothing can be recorded."""
         table = self._table
-        wanted = select(table).where(table.c.projection == projection)
         async with self._database.transaction("reading the read model's tables") as connection:
-            rows = await connection.run_sync(read_optional, table.name, None, wanted)
-        found = None if rows is None else {row.table_name: row.expected_rows for row in rows}
-        self._recorded[projection] = None if found is None else set(found)
+            rows = await connection.run_sync(read_optional, table.name, None, select(table))
+        if rows is None:
+            self._recorded[projection] = None
+            return None
+        writers = ((row.table_name, row.projection) for row in rows if row.projection)
+        self._database.shared_tables.add_writers(writers)
+        found = {row.table_name: row.expected_rows for row in rows if row.projection == projection}
+        self._recorded[projection] = set(found)
         return found
 
     async def settle(self, tx: AsyncConnection, projection: str, *, from_start: bool) -> None:
@@ -138,7 +139,15 @@ class TableTracker:
         """Store a batch's new tables, as the last step before its commit."""
         with translate_commit_errors():
             for table in sorted(writes.new):
-                await self._insert(tx, writes.projection, table)
+                async with self._database.own_session(tx):
+                    await self._insert(tx, writes.projection, table)
+
+    async def committed(self, writes: BatchWrites) -> None:
+        """Read the tables again, which another projection may have recorded meanwhile."""
+        if writes.new:
+            self._recorded.pop(writes.projection, None)
+            with suppress(BridgeError):  # the batch has succeeded, and the next one reads them
+                await self.read(writes.projection)
 
     async def _insert(self, tx: AsyncConnection, projection: str, table: str) -> None:
         insert = self._database.dialect.upsert(self._table, ["projection"])
@@ -192,7 +201,8 @@ class TrackingControl(SqlControl):
             yield tx
             if can_record:  # last, because on MySQL a commit in `on_reset` may get through
                 with translate_errors(_RECORDING):
-                    await self._tracker.settle(tx, projection, from_start=True)
+                    async with self._database.own_session(tx):
+                        await self._tracker.settle(tx, projection, from_start=True)
 
     async def initialize(self, projection: str, starts: _Starts) -> None:
         async with self._tracker.starting(projection):

@@ -124,6 +124,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "failure_details": "The traceback of a failed batch, whose text may quote events.",
     "handler_slow": "A call of the handler has run for 30 s, or for a tenth of its time limit.",
     "on_failure_failed": "The projection's on_failure has raised or hung.",
+    "table_shared": "Two projections write to one table, and may lose each other's updates.",
     "read_model_suspect": "A table of the read model may not match the offsets.",
     "read_model_unchecked": "A partial load or a flush of the read model cannot be detected.",
     "stores_differ": "Workers of this projection use different databases.",

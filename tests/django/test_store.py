@@ -30,6 +30,8 @@ from tests.projections.handlers.test_handlers import (
     project,
 )
 from tests.projections.stores.databases import run_sql, terminate
+from tests.projections.stores.test_shared_tables import warnings_of
+from tests.projections.stores.test_tenants import Tenant, work_beside_a_peer
 from tests.tiers import slow
 from tests.waiting import wait_until
 
@@ -393,3 +395,65 @@ def test_at_least_once_replaces_a_lost_connection(url, use, kind):
     project(chosen, DjangoStore(), delivery="at_least_once", attempts=1)
     assert applied() == ALL
     assert len(set(sessions)) == 2
+
+
+@on_servers
+def test_a_tenants_schema_and_role_do_not_reach_the_store(url, use):
+    tenant = Tenant(url)
+    use(default=database_settings(tenant.url))
+
+    def handler(event, _tx):
+        for statement in (*tenant.entering(), f"INSERT INTO applied VALUES ({event.sequence_nr})"):
+            sql(statement)
+
+    asyncio.run(work_beside_a_peer(handler, DjangoStore()))
+    tenant.require_applied(url, ALL)
+    assert len(run_sql(url, "SELECT * FROM bridge_projection_tables WHERE table_name > ''")) == 1
+
+
+@on_servers
+def test_two_projections_that_save_one_row_learn_of_each_other_from_the_database():
+    def count(_event, _tx):
+        total, _ = Total.objects.get_or_create(name="all")
+        total.events += 1
+        total.save()
+
+    warned = {(one["table"], *one["projections"]) for one in warnings_of(count, DjangoStore)}
+    assert warned == {(Total._meta.db_table, "billed", "placed")}
+
+
+@on_servers
+@pytest.mark.extended
+def test_a_hung_call_fails_once_its_transaction_has_ended():
+    release = threading.Event()
+    handler, _ = then(release.wait)
+    try:
+        with pytest.raises(OperatorError, match=rf"'anna'/{BAD} .*idle for more than 2 s"):
+            project(handler, DjangoStore(max_idle_s=2), attempts=1)
+    finally:
+        release.set()
+    assert applied() == ALL[: BAD - 1]
+
+
+@on_sqlite
+@pytest.mark.parametrize("wrapper", ["none", "lambda", "async"])
+def test_apply_events_runs_both_kinds_of_function_in_the_tests_transaction(wrapper):
+    dispatcher = Dispatcher()
+    dispatcher.on("Plain")(lambda event: apply(event))  # noqa: PLW0108
+
+    @dispatcher.on("Async")
+    async def later(event):
+        await asyncio.sleep(0)
+        await Applied.objects.acreate(number=event.sequence_nr)
+
+    async def awaiting(event):
+        await dispatcher(event)
+
+    handler = {"none": dispatcher, "lambda": lambda e: dispatcher(e, None), "async": awaiting}
+    projection = Projection("mails", ["orders"], handler[wrapper], DjangoStore(), "at_least_once")
+    written = (Written(type=kind, payload={}) for kind in ("Plain", "Async"))
+    with transaction.atomic():
+        apply_events(projection, make_events("anna", *written))
+        assert applied() == [1, 2]
+        transaction.set_rollback(True)
+    assert applied() == []

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 from heapq import heappop, heappush
 from typing import Any
 
@@ -65,6 +66,7 @@ class Deliverer:
             function = projection.function
         self._caller = HandlerCaller(function, store)
         self._guarded = store if isinstance(store, GuardedStore) else None
+        self._until_ended = getattr(store, "until_ended", None) if self._in_transaction else None
 
     @property
     def current(self) -> Event | None:
@@ -88,7 +90,7 @@ class Deliverer:
         if self._concurrency > 1 and len(events) > 1:
             await self._deliver_concurrently(events, must_stop)
             return
-        with self._limit() as limit:
+        with self._limit(tx) as limit:
             if not self._in_batches:
                 for index, event in enumerate(events):
                     if index and must_stop():
@@ -99,7 +101,7 @@ class Deliverer:
 
     async def call_with_transaction(self, tx: Any) -> None:
         """Call `on_reset`. Raises HandlerFailedError or RepeatBatchError."""
-        with self._limit() as limit:
+        with self._limit(tx) as limit:
             await self._call(None, tx, None, limit)
 
     async def _deliver_concurrently(
@@ -141,8 +143,9 @@ class Deliverer:
         if ends:
             raise ends[min(ends)]
 
-    def _limit(self) -> CallTimer:
-        return CallTimer(self._timeout_s, self._on_slow)
+    def _limit(self, tx: Any = None) -> CallTimer:
+        until_ended = self._until_ended and partial(self._until_ended, tx)
+        return CallTimer(self._timeout_s, self._on_slow, until_ended)
 
     async def _call(self, argument: Any, tx: Any, index: int | None, limit: CallTimer) -> None:
         guarded = self._guarded if self._in_transaction else None

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final, Self
 
 from bridge.envelope.inbound import Event
@@ -22,7 +22,7 @@ NOT_GIVEN: Final[float] = _NotGiven(math.inf)
 
 
 class HandlerTimeoutError(HandlerMisuseError, TimeoutError):
-    """A call of the handler was cancelled after `timeout_s`. Its context shows where it hung."""
+    """A call of the handler has run out of time. Its context shows where it hung."""
 
 
 def slow_s(timeout_s: float | None) -> float:
@@ -35,12 +35,18 @@ class CallTimer:
 
     Args:
         on_slow: gets the event of a call that has run for `slow_s`.
+        until_ended: returns the reason once the calls' transaction is gone. The call then fails.
 
     Attributes:
         event: the first event of the call that is running.
     """
 
-    def __init__(self, timeout_s: float | None, on_slow: Callable[[Event], None]) -> None:
+    def __init__(
+        self,
+        timeout_s: float | None,
+        on_slow: Callable[[Event], None],
+        until_ended: Callable[[], Awaitable[str]] | None = None,
+    ) -> None:
         self.event: Event | None = None
         self._timeout_s = timeout_s
         self._on_slow = on_slow
@@ -49,7 +55,9 @@ class CallTimer:
         self._timer: asyncio.TimerHandle | None = None
         self._calls = 0
         self._began_s = 0.0
-        self._is_slow = self._has_cancelled = False
+        self._is_slow = self._is_calling = False
+        self._why_cancelled = ""
+        self._ending = asyncio.create_task(self._cancel_after(until_ended)) if until_ended else None
 
     def __enter__(self) -> Self:
         return self
@@ -57,27 +65,34 @@ class CallTimer:
     def __exit__(self, *_: object) -> None:
         if self._timer is not None:
             self._timer.cancel()
+        if self._ending is not None:
+            self._ending.cancel()
 
     def begin(self, event: Event | None) -> None:
         """Start the clock of a call."""
         self.event, self._began_s, self._calls = event, self._loop.time(), self._calls + 1
+        self._is_calling = True
         if self._timer is None and event is not None and self._timeout_s is not None:
             self._watch()
 
     def end(self, *, failed: bool) -> None:
         """Stop the clock. Raises HandlerTimeoutError if the call has failed by running out."""
-        self.event = None
+        self.event, self._is_calling = None, False
         if self._is_slow and self._timer is not None:  # it is set too late for the next call
             self._timer.cancel()
             self._timer = None
         self._is_slow = False
-        if self._has_cancelled and self._task is not None:
-            self._has_cancelled = False
-            if self._task.uncancel() == 0 and failed:
-                raise HandlerTimeoutError(
-                    f"the handler did not return within {self._timeout_s:g} s; shorten it, or "
-                    "raise timeout_s"
-                )
+        why, self._why_cancelled = self._why_cancelled, ""
+        if why and self._task is not None and self._task.uncancel() == 0 and failed:
+            raise HandlerTimeoutError(why)
+
+    async def _cancel_after(self, until_ended: Callable[[], Awaitable[str]]) -> None:
+        self._cancel(await until_ended())
+
+    def _cancel(self, why: str) -> None:
+        if self._is_calling and not self._why_cancelled and self._task is not None:
+            self._why_cancelled = why
+            self._task.cancel()
 
     def _watch(self) -> None:
         at_s = self._began_s + slow_s(self._timeout_s)
@@ -90,8 +105,10 @@ class CallTimer:
         if call != self._calls:
             self._watch()
         elif self._is_slow:
-            self._has_cancelled = True
-            self._task.cancel()
+            self._cancel(
+                f"the handler did not return within {self._timeout_s:g} s; shorten it, or "
+                "raise timeout_s"
+            )
         else:
             self._is_slow = True
             if self._timeout_s is not None and math.isfinite(self._timeout_s):

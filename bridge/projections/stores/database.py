@@ -18,9 +18,9 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.drivers.failures import mark_reached, was_reached
-from bridge.errors import ConfigError
+from bridge.errors import BridgeError, ConfigError
 from bridge.projections.stores.base import ClaimLostError, ConflictError
-from bridge.projections.stores.dialects.base import StoreDialect
+from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
 from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
@@ -30,6 +30,8 @@ from bridge.projections.stores.errors import (
     translate_commit_errors,
     translate_errors,
 )
+from bridge.projections.stores.own_session import OwnSession
+from bridge.projections.stores.shared_tables import SharedTables
 from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import TransactionGuard
 from bridge.projections.stores.turns import Turn, TurnNotTakenError, progress_of_others
@@ -85,6 +87,8 @@ class ReadModelDatabase:
         self._engine = engine = new_engine(given) if isinstance(given, URL) else given
         self.tables = tables
         self.dialect = _DIALECTS[name](tables, engine.dialect)
+        self.own_session = OwnSession(self.dialect)
+        self.shared_tables = SharedTables(engine.url, self.dialect, isolation_level)
         self.max_idle_s = max_idle_s
         self.name = engine.dialect.name
         self._isolation_level = isolation_level
@@ -95,10 +99,10 @@ class ReadModelDatabase:
             event.listen(engine.sync_engine, "handle_error", _note_error)
 
     async def connect(self) -> None:
-        """Prepare for use in this event loop, and check the engine the first time."""
+        """Prepare for use in this event loop; check the engine if its connections are new."""
         if isinstance(self._engine.pool, StaticPool):  # SQLite in memory has one connection
             self._only_connection = asyncio.Lock()
-        if self._is_pooled is not None:
+        if self._is_pooled is not None and not self._owns_engine:
             return
         server = self._engine.url.render_as_string()
         with translate_errors("opening the read model", reached=was_reached(server)), _options():
@@ -110,7 +114,19 @@ class ReadModelDatabase:
                         "create it without isolation_level=AUTOCOMMIT: effect and offset commit "
                         "together",
                     )
+                self.own_session.settings = await self._untouched_settings(connection)
                 self._is_pooled = await _is_behind_pooler(connection)
+
+    async def _untouched_settings(self, connection: AsyncConnection) -> SessionSettings | None:
+        """Read those of a new connection, because the caller's pool may have served tenants."""
+        if self._owns_engine or self.name == "sqlite" or isinstance(self._engine.pool, StaticPool):
+            return await self.dialect.read_session(connection)
+        engine = with_empty_pool(self._engine)
+        try:
+            async with engine.connect() as new:
+                return await self.dialect.read_session(new)
+        finally:
+            await engine.dispose()
 
     async def disconnect(self) -> None:
         """Close all connections, except those of an engine that the caller has supplied."""
@@ -119,28 +135,51 @@ class ReadModelDatabase:
         if self._owns_engine:
             await self._engine.dispose()
 
-    def beside(self, projection: str) -> "ReadModelDatabase":
-        """Return this database with a pool of its own, for the locks of one projection.
+    def beside(self, user: str) -> "ReadModelDatabase":
+        """Return this database with a pool of its own, such as for one projection's locks.
 
         The engine's pool may have just the connection that the batch or its handler needs.
         """
-        if projection not in self._beside:
+        if user not in self._beside:
             engine = with_empty_pool(self._engine)
             other = ReadModelDatabase(engine, self.tables, self.max_idle_s, owns_engine=True)
             other._is_pooled = self._is_pooled
-            self._beside[projection] = other
-        return self._beside[projection]
+            other.dialect.has_control = self.dialect.has_control
+            self._beside[user] = other
+        return self._beside[user]
+
+    async def until_ended(self, tx: AsyncConnection) -> str:
+        """Wait until the server has ended the transaction of a hung call, and return the reason.
+
+        The handler has the connection, so another one looks for its session.
+        """
+        guard = guard_of(tx)
+        if guard.session is None or not self.max_idle_s:
+            await asyncio.Event().wait()
+        while True:
+            await asyncio.sleep(self.max_idle_s / 10)
+            if not guard.is_overdue:
+                continue
+            with suppress(BridgeError):  # an outage proves nothing
+                async with self.beside(":sessions").transaction("listing sessions") as connection:
+                    sessions = await connection.exec_driver_sql(self.dialect.sessions_query)
+                if guard.session not in sessions.scalars().all():
+                    return guard.idle_too_long
 
     def turn(self, projection: str, beside: PartitionKey | None = None) -> Turn:
         """Return the turn of a batch; `beside` is its partition, if other workers own others."""
         progress = beside and progress_of_others(self.tables, beside)
-        return Turn(projection, self.dialect.lock_number("turn", projection), progress)
+        number = self.dialect.lock_number("turn", projection)
+        return Turn(projection, number, progress, self.own_session)
 
     @asynccontextmanager
-    async def transaction(self, doing: str) -> AsyncIterator[AsyncConnection]:
+    async def transaction(
+        self, doing: str, *, in_any_session: bool = False
+    ) -> AsyncIterator[AsyncConnection]:
         """Open a transaction with the engine's settings, for work that locks no rows."""
+        session = nullcontext if in_any_session else self.own_session
         with translate_errors(doing):
-            async with self._connection() as connection:
+            async with self._connection() as connection, session(connection):
                 yield connection
 
     @asynccontextmanager
@@ -148,7 +187,8 @@ class ReadModelDatabase:
         """Open a READ COMMITTED transaction that limits its lock waits and its idle time."""
         with translate_errors(doing):
             async with self._begun(lock_wait_s) as (connection, guard):
-                yield connection
+                async with self.own_session(connection):
+                    yield connection
                 await guard.commit()
 
     @asynccontextmanager
@@ -174,13 +214,14 @@ class ReadModelDatabase:
         async def start(transaction: AsyncExitStack) -> tuple[AsyncConnection, TransactionGuard]:
             begun = self._begun(lock_wait_s, turn)
             connection, guard = await transaction.enter_async_context(begun)
-            if prepare is not None:
-                await prepare(connection)
-            if not guard.refuses_commits:
-                if not await self._mark(connection, offsets) and prepare is None:
-                    raise ClaimLostError
-            elif record is not None:
-                await record(connection)
+            async with self.own_session(connection):
+                if prepare is not None:
+                    await prepare(connection)
+                if not guard.refuses_commits:
+                    if not await self._mark(connection, offsets) and prepare is None:
+                        raise ClaimLostError
+                elif record is not None:
+                    await record(connection)
             _guards[connection.sync_connection] = guard
             transaction.callback(_guards.pop, connection.sync_connection)
             transaction.push_async_callback(guard.stop)
@@ -196,7 +237,8 @@ class ReadModelDatabase:
                     transaction = starting.pop_all()
                 break
         async with transaction:
-            yield connection
+            with self.shared_tables.watching(connection, str(offsets["projection"])):
+                yield connection
             with translate_commit_errors():
                 await guard.confirm()
                 await guard.stop()
@@ -205,9 +247,10 @@ class ReadModelDatabase:
                     await turn.confirm(connection)
             if not guard.refuses_commits:
                 with translate_errors(doing):
-                    await self._unmark(connection, offsets)
-                    if record is not None:
-                        await record(connection)
+                    async with self.own_session(connection):
+                        await self._unmark(connection, offsets)
+                        if record is not None:
+                            await record(connection)
             with translate_commit_errors():
                 await guard.commit()
 

@@ -53,7 +53,8 @@ async def ensure_tables(database: ReadModelDatabase) -> bool:
 
 
 async def _can_read(database: ReadModelDatabase, tables: Sequence[Table]) -> bool:
-    async with database.transaction(_OPENING) as connection:
+    were_found = database.dialect.has_control  # so this only looks for dropped ones
+    async with database.transaction(_OPENING, in_any_session=were_found) as connection:
         try:
             await connection.run_sync(_read, tables)
         except DBAPIError as e:

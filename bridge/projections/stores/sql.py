@@ -224,6 +224,10 @@ class SqlStore:
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         await guard_of(tx).after_handler(failed=failed)
 
+    async def until_ended(self, tx: AsyncConnection) -> str:
+        """Wait until the server has ended the transaction of a hung call, and return the reason."""
+        return await self._database.until_ended(tx)
+
     async def call_plain(
         self, tx: AsyncConnection, function: Callable[[Connection], object]
     ) -> None:

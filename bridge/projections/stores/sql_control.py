@@ -32,7 +32,7 @@ from bridge.projections.stores.control import (
     entity_of,
 )
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase
-from bridge.projections.stores.dialects.base import HEAD, WAITING
+from bridge.projections.stores.dialects.base import HEAD, WAITING, chunks
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.flush_marks import require_not_flushed
 from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
@@ -175,13 +175,16 @@ class SqlControl:
         table = self._tables.dead_letters
         firsts = {entity_of(letter.event): letter for letter in reversed(letters)}
         with translate_errors("storing dead letters"):
-            for entity in (entity for entity, first in firsts.items() if not first.error):
-                # The lock holds off a retry that has locked a partition of another topic.
-                last = self._letters(projection, entity, table.c.id).order_by(table.c.id.desc())
-                if await tx.scalar(last.limit(1).with_for_update(read=True)) is None:
-                    return False
-            if letters:
-                await tx.execute(insert(table), [_letter_row(projection, one) for one in letters])
+            async with self._database.own_session(tx):
+                for entity in (entity for entity, first in firsts.items() if not first.error):
+                    # The lock holds off a retry that has locked a partition of another topic.
+                    last = self._letters(projection, entity, table.c.id).order_by(table.c.id.desc())
+                    if await tx.scalar(last.limit(1).with_for_update(read=True)) is None:
+                        return False
+                if letters:
+                    await tx.execute(
+                        insert(table), [_letter_row(projection, one) for one in letters]
+                    )
         return True
 
     async def waiting(self, projection: str) -> Sequence[WaitingEntity]:
@@ -280,7 +283,8 @@ class SqlControl:
             "at_ms": skipped.at_ms,
         }
         with translate_errors("storing an audit record"):
-            await tx.execute(insert(self._tables.skipped), row)
+            async with self._database.own_session(tx):
+                await tx.execute(insert(self._tables.skipped), row)
 
     async def skipped(self, projection: str) -> Sequence[SkippedEvent]:
         table = self._tables.skipped
@@ -296,7 +300,24 @@ class SqlControl:
         tags: Collection[str] | None = None,
         source: str | None = None,
     ) -> bool:
-        async with self._database.transaction("reading the last sequence number") as connection:
+        entity = persistence_id.encode()
+        reached = await self.reached(projection, [entity], tags, source)
+        return entity in reached and reached[entity] >= sequence_nr
+
+    def for_waiters(self) -> "SqlControl":
+        """Return a control that takes none of the worker's connections."""
+        return SqlControl(self._database.beside(":waiters"))
+
+    async def reached(
+        self,
+        projection: str,
+        ids: Sequence[bytes],
+        tags: Collection[str] | None,
+        source: str | None,
+    ) -> Mapping[bytes, int]:
+        """Return, for each known entity, the highest number for which `has_applied` is true."""
+        reached: dict[bytes, int] = {}
+        async with self._database.transaction("reading the last sequence numbers") as connection:
             if tags:
                 stored = await self._topics(connection, projection) or {}
                 topics: Collection[str] = {topic for tag in tags for topic in stored.get(tag, ())}
@@ -308,23 +329,25 @@ class SqlControl:
                 next_source = partial(self._database.dialect.next_source, connection, *key[:2])
                 current = await next_source(None) if source is None else source
                 while current is not None:
-                    entity = EntityKey(current, persistence_id.encode())
-                    if await self._has_reached(connection, key, entity, sequence_nr):
-                        return True
+                    found = await self._reached_in(connection, key, current, ids)
+                    reached |= {id_: max(nr, reached.get(id_, nr)) for id_, nr in found.items()}
                     current = await next_source(current) if source is None else None
-        return False
+        return reached
 
-    async def _has_reached(
-        self, connection: AsyncConnection, key: PartitionKey, entity: EntityKey, sequence_nr: int
-    ) -> bool:
-        rows = await self._database.dialect.look_up(connection, key, entity.source, [entity.entity])
-        found = {kind: number for kind, _, number in rows}
-        if HEAD not in found or found[HEAD] < sequence_nr:
-            return False
+    async def _reached_in(
+        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+    ) -> Mapping[bytes, int]:
+        rows = await self._database.dialect.look_up(connection, key, source, ids)
+        reached = {id_: number for kind, id_, number in rows if kind == HEAD}
         letters = self._tables.dead_letters
-        due = self._letters(key.projection, entity, letters.c.id)
-        due = due.where(letters.c.sequence_nr <= sequence_nr).limit(1)
-        return WAITING not in found or await connection.scalar(due) is None
+        for waiting in chunks([id_ for kind, id_, _ in rows if kind == WAITING and id_ in reached]):
+            firsts = select(letters.c.entity, func.min(letters.c.sequence_nr)).where(
+                *matching(letters, projection=key.projection, source=source),
+                letters.c.entity.in_(waiting),
+            )
+            for id_, first in await connection.execute(firsts.group_by(letters.c.entity)):
+                reached[id_] = min(reached[id_], first - 1)
+        return reached
 
     async def _fence(
         self, connection: AsyncConnection, projection: str

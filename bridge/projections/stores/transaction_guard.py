@@ -16,7 +16,7 @@ from bridge.projections.stores.base import HandlerMisuseError
 from bridge.projections.stores.errors import code_of, is_busy, is_gone
 from bridge.projections.stores.turns import Turn
 
-__all__ = ["ENDED", "IN_FAILED_TRANSACTION", "TransactionGuard"]
+__all__ = ["ENDED", "IN_FAILED_TRANSACTION", "SESSION_ID", "TransactionGuard"]
 
 ENDED: Final = (
     "the handler committed, rolled back or closed its transaction; it must leave that to the "
@@ -28,6 +28,7 @@ _ABORTED: Final = (
 )
 _DEADLOCK: Final = "a statement met a deadlock or a lock time-out, which ended the transaction"
 IN_FAILED_TRANSACTION: Final = "25P02"
+SESSION_ID: Final = "bridge_session_id"
 
 
 class TransactionGuard(ABC):
@@ -39,11 +40,13 @@ class TransactionGuard(ABC):
 
     Attributes:
         refuses_commits: False if a handler's commit may get past it; `confirm` then fails.
+        session: the server's id of the connection, from `start` on; None for SQLite.
     """
 
     refuses_commits: ClassVar[bool] = True
 
     def __init__(self, connection: AsyncConnection, driver: Any, max_idle_s: float) -> None:
+        self.session: int | None = None
         self._connection = connection
         self._driver = driver
         self._max_idle_s = max_idle_s
@@ -72,8 +75,22 @@ class TransactionGuard(ABC):
 
     async def start(self) -> None:
         """Refuse commits from now on."""
+        self.session = self._connection.info.get(SESSION_ID)
         event.listen(self._connection.sync_connection, "commit", self._refuse_commit)
         self._called_s = monotonic()
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the present call has run for so long that the server may have ended it."""
+        return 0 < self._max_idle_s <= monotonic() - self._called_s
+
+    @property
+    def idle_too_long(self) -> str:
+        return (
+            f"the handler left its transaction idle for more than {self._max_idle_s:g} s, so "
+            "the database ended it; unless the process was frozen, shorten the handler, or "
+            "raise the store's max_idle_s"
+        )
 
     def note_error(self, error: BaseException) -> None:
         """Record the error of a statement, which the handler may catch."""
@@ -83,13 +100,9 @@ class TransactionGuard(ABC):
     async def after_handler(self, *, failed: bool) -> None:
         """Check the transaction as `GuardedStore` specifies; usually without a query."""
         connection, error, self._error = self._connection, self._error, None
-        before_s, self._called_s = self._called_s, monotonic()
-        if 0 < self._max_idle_s <= self._called_s - before_s and await self._has_timed_out():
-            raise HandlerMisuseError(
-                f"the handler left its transaction idle for more than {self._max_idle_s:g} s, so "
-                "the database ended it; unless the process was frozen, shorten the handler, or "
-                "raise the store's max_idle_s"
-            )
+        was_overdue, self._called_s = self.is_overdue, monotonic()
+        if was_overdue and await self._has_timed_out():
+            raise HandlerMisuseError(self.idle_too_long)
         if not connection.closed and connection.invalidated:
             return  # the connection broke; its next use reports that
         if await self._hides_abort(error, failed=failed):

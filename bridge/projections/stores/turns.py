@@ -5,8 +5,8 @@ such as a frozen worker's, cannot commit. Each `TransactionGuard` takes it in it
 """
 
 import asyncio
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
 from functools import partial
 from typing import Any, Final
 
@@ -42,9 +42,17 @@ class Turn:
     Args:
         number: the key of the lock.
         progress: a query whose result changes with every other batch; None if there are none.
+        own_session: encloses that query.
     """
 
-    def __init__(self, projection: str, number: int, progress: Select[Any] | None = None) -> None:
+    def __init__(
+        self,
+        projection: str,
+        number: int,
+        progress: Select[Any] | None,
+        own_session: Callable[[AsyncConnection], AbstractAsyncContextManager[None]],
+    ) -> None:
+        self._own_session = own_session
         self._projection = projection
         self.number = number
         self._progress = progress
@@ -73,19 +81,23 @@ class Turn:
             locking: `confirm` needs a locking read to see past the transaction's snapshot.
         """
         if (progress := self._progress) is not None:
-            self._before = await connection.scalar(progress)
+            self._before = await self._read(connection, progress)
             locked = progress.with_for_update(read=True, skip_locked=True)
             self._latest = locked if locking else progress
 
     async def confirm(self, connection: AsyncConnection) -> None:
         """Raise ConflictError if another batch has committed since `note_progress`."""
-        if self._latest is not None and await connection.scalar(self._latest) != self._before:
+        if self._latest is not None and await self._read(connection, self._latest) != self._before:
             _log.info("turn_ignored", projection=self._projection)
             raise ConflictError(
                 "read model: another worker has committed during this worker's turn",
                 "give all workers the same version and the same setting of `parallel`",
                 code="database-unavailable",
             )
+
+    async def _read(self, connection: AsyncConnection, query: Select[Any]) -> object:
+        async with self._own_session(connection):
+            return await connection.scalar(query)
 
 
 def progress_of_others(tables: ProjectionTables, key: PartitionKey) -> Select[Any]:

@@ -32,7 +32,7 @@ from tests.projections.handlers.test_handlers import (
     project,
     then,
 )
-from tests.projections.stores.databases import DATABASES, url_of
+from tests.projections.stores.databases import DATABASES, SERVERS, url_of
 from tests.projections.worker.test_dead_letters import _record
 
 _KEY = PartitionKey("totals", TOPIC, 0)
@@ -78,6 +78,21 @@ def test_a_hung_handler_fails_its_event(model, where, monkeypatch):
         project(then(hang), SqlStore(model.url), timeout_s=0.5)
     assert model.applied() == ALL[: BAD - 1]
     project(apply, SqlStore(model.url))
+    assert model.applied() == ALL
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("model", SERVERS, indirect=True)
+def test_without_a_limit_a_hung_call_fails_once_its_transaction_has_ended(model):
+    hang = then(lambda _: asyncio.Event().wait())
+    model.assert_stops_at_the_bad_event(hang, "idle for more than 2 s", max_idle_s=2)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("model", SERVERS, indirect=True)
+def test_a_long_call_that_is_not_idle_runs_on(model):
+    sleep = "SELECT SLEEP(3)" if model.on_mysql else "SELECT pg_sleep(3)"
+    project(then(lambda tx: tx.exec_driver_sql(sleep)), SqlStore(model.url, max_idle_s=2))
     assert model.applied() == ALL
 
 

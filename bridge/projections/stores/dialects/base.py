@@ -4,16 +4,16 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from hashlib import sha256
-from typing import Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final, NamedTuple, TypeVar
 
 from sqlalchemy import Dialect, Executable, Table, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.projections.stores.tables import ProjectionTables, matching
-from bridge.projections.stores.transaction_guard import TransactionGuard
+from bridge.projections.stores.transaction_guard import SESSION_ID, TransactionGuard
 
-__all__ = ["DEDUPE_COLUMNS", "HEAD", "LATE", "WAITING", "StoreDialect", "chunks"]
+__all__ = ["DEDUPE_COLUMNS", "HEAD", "LATE", "WAITING", "SessionSettings", "StoreDialect", "chunks"]
 
 T = TypeVar("T")
 
@@ -34,17 +34,28 @@ _ROWS_PER_STATEMENT: Final = 1_000
 """Keeps a statement below SQLite's limit on parameters and MySQL's on packets."""
 
 
+class SessionSettings(NamedTuple):
+    """The settings that decide which table a name means, and who may use it."""
+
+    schema: str | None
+    role: str | None
+
+
 class StoreDialect(ABC):
     """Builds and runs the statements of one database.
 
     Attributes:
         requires_control: the store never runs without the tables of `StoreControl`.
         has_control: those tables exist.
+        session_query: returns the session's id and its `SessionSettings`.
+        sessions_query: returns the ids of the server's sessions, at least of this user's.
         schema: that of the tables, as `find_schema` has returned it.
     """
 
     guard: ClassVar[type[TransactionGuard]]
     requires_control: ClassVar[bool] = True
+    session_query: ClassVar[str] = ""
+    sessions_query: ClassVar[str] = ""
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         self.has_control = False
@@ -62,6 +73,19 @@ class StoreDialect(ABC):
     async def find_schema(self, connection: AsyncConnection) -> str:  # noqa: ARG002
         """Return the schema that has the tables, whether or not the store was given its name."""
         return ""
+
+    async def read_session(self, connection: AsyncConnection) -> SessionSettings | None:
+        """Return the settings, if the database has any, and keep the id in `connection.info`."""
+        if not self.session_query:
+            return None
+        row: Any = (await connection.exec_driver_sql(self.session_query)).one()
+        connection.info[SESSION_ID], schema, role = row
+        return SessionSettings(schema, role)
+
+    async def change_session(  # noqa: B027
+        self, connection: AsyncConnection, old: SessionSettings, new: SessionSettings, /
+    ) -> None:
+        """Change the settings, at least until the transaction ends."""
 
     def lock_number(self, *names: object) -> int:
         """Return the key of an advisory lock, which differs from those of other read models."""

@@ -14,7 +14,7 @@ from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.errors import SetupError, shortened
 from bridge.logs import get_logger
 from bridge.projections.stores.base import BusyError
-from bridge.projections.stores.dialects.base import StoreDialect, chunks
+from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect, chunks
 from bridge.projections.stores.dialects.mysql_guard import MysqlGuard
 from bridge.projections.stores.errors import code_of
 from bridge.projections.stores.tables import MYSQL_KEY_BYTES, ProjectionTables
@@ -36,6 +36,8 @@ class MysqlStoreDialect(StoreDialect):
     """Implements `StoreDialect`. Keys are sent as hex literals, which no character set changes."""
 
     guard = MysqlGuard
+    session_query = "SELECT CONNECTION_ID(), DATABASE(), CURRENT_ROLE()"
+    sessions_query = "SHOW PROCESSLIST"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
@@ -45,6 +47,18 @@ class MysqlStoreDialect(StoreDialect):
         return self._tables.metadata.schema or str(
             await connection.scalar(text("SELECT DATABASE()"))
         )
+
+    async def change_session(
+        self, connection: AsyncConnection, old: SessionSettings, new: SessionSettings, /
+    ) -> None:
+        run, quote = connection.exec_driver_sql, self._quote.quote_identifier
+        if new.role != old.role:
+            if new.role and self._dialect.is_mariadb:
+                await run(f"SET ROLE {quote(new.role)}")
+            else:  # MySQL has quoted its list of roles
+                await run(f"SET ROLE {(new.role or 'NONE').replace('%', '%%')}")
+        if new.schema and new.schema != old.schema:
+            await run(f"USE {quote(new.schema)}")
 
     async def end_abandoned(self, connection: AsyncConnection) -> None:
         """Version 0.2.0 used XA, and a crash of MariaDB left its one-phase commits prepared.

@@ -11,7 +11,13 @@ from sqlalchemy.dialects.postgresql import insert
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
-from bridge.projections.stores.dialects.base import HEAD, LATE, WAITING, StoreDialect
+from bridge.projections.stores.dialects.base import (
+    HEAD,
+    LATE,
+    WAITING,
+    SessionSettings,
+    StoreDialect,
+)
 from bridge.projections.stores.dialects.postgres_guard import PostgresGuard
 from bridge.projections.stores.tables import ProjectionTables
 
@@ -23,6 +29,9 @@ _SCHEMA: Final = text(
     "SELECT CAST(CAST(relnamespace AS regnamespace) AS text) FROM pg_class "
     "WHERE oid = to_regclass(:name)"
 )
+_SET_LOCAL: Final = text(
+    "SELECT set_config('search_path', :schema, true), set_config('role', :role, true)"
+)
 _IDS: Final = "CAST(CAST(:ids AS text) AS bytea[])"
 _SOURCE: Final = {"projection": ":projection", "topic": ":topic", "source": ":source"}
 _ENTITY: Final = _SOURCE | {"entity": "wanted.id"}
@@ -33,6 +42,10 @@ class PostgresStoreDialect(StoreDialect):
 
     guard = PostgresGuard
     requires_control = False  # a role that ran version 0.1.0 may be unable to create tables
+    session_query = (
+        "SELECT pg_backend_pid(), current_setting('search_path'), current_setting('role')"
+    )
+    sessions_query = "SELECT pid FROM pg_stat_activity"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
@@ -45,6 +58,11 @@ class PostgresStoreDialect(StoreDialect):
 
     async def find_schema(self, connection: AsyncConnection) -> str:
         return str(await connection.scalar(_SCHEMA, {"name": self._names[self._tables.offsets]}))
+
+    async def change_session(
+        self, connection: AsyncConnection, _old: SessionSettings, new: SessionSettings, /
+    ) -> None:
+        await connection.execute(_SET_LOCAL, new._asdict())
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         await connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})")
