@@ -1,34 +1,39 @@
 """Wait until an event is in a read model, from any thread and any event loop.
 
 Connections belong to one event loop. Unless a `SqlStore` is open in the caller's, a copy of it is
-polled in the loop of a background thread, which all callers in the process share.
+polled in the loop of a background thread, which all callers in the process share. Either way the
+poll has a pool of its own.
 """
 
 import asyncio
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from contextlib import nullcontext, suppress
+from collections import defaultdict
+from collections.abc import AsyncIterator, Coroutine, Sequence
+from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import Any, Final, TypeAlias
-from weakref import WeakKeyDictionary
+from math import inf
+from typing import Any, Final, TypeVar
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from bridge.core.model.backoff import Backoff
-from bridge.errors import ConfigError, UnavailableError, shortened
+from bridge.errors import ConfigError, shortened
 from bridge.logs import get_logger
+from bridge.projections.shared_poll import Poll, SharedPoll, Waiter
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OffsetStore, opened
 from bridge.projections.stores.control import require_control
 from bridge.projections.stores.sql import SqlStore
+from bridge.projections.stores.sql_control import SqlControl
 
 __all__ = ["WAIT_IN_ATOMIC", "wait_for_event", "wait_for_event_sync"]
 
 _log = get_logger("bridge.projection")
 
-_Query: TypeAlias = Callable[[OffsetStore[Any]], Awaitable[bool]]
+T = TypeVar("T")
 
-_POLL_PAUSE: Final = Backoff(first_ms=5, max_ms=100)
+_polls: Final = WeakValueDictionary[tuple[int, asyncio.AbstractEventLoop], SharedPoll]()
+"""By the store's id and the event loop. Each lives as long as it has waiters."""
 
 WAIT_IN_ATOMIC: Final = (
     "the wait is inside an open atomic block, and no relay sees that block's events before it "
@@ -51,32 +56,20 @@ async def wait_for_event(
     first = [tag for tag in tags or () if tag in projection.tags][:1]
     if tags is not None and not first:
         raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
-
-    async def has_applied(store: OffsetStore[Any]) -> bool:
-        return await require_control(store, "wait_for").has_applied(
-            projection.name, persistence_id, sequence_nr, tags=first or None, source=source
-        )
-
-    store, polls, outage = projection.store, 0, None
-    is_sql = isinstance(store, SqlStore)
-    poll = partial(_poll, has_applied) if is_sql else has_applied
+    waiter = Waiter(
+        projection.name, persistence_id.encode(), int(sequence_nr), tuple(first), source
+    )
+    store, loop = projection.store, asyncio.get_running_loop()
+    if isinstance(store, SqlStore) and store.event_loop is not loop:
+        loop = _backgrounds[-1].loop()
     try:
         async with asyncio.timeout(timeout_s):
-            while True:
-                try:
-                    async with nullcontext() if is_sql else opened(store):
-                        while not await poll(store):
-                            polls, outage = polls + 1, None
-                            await asyncio.sleep(_POLL_PAUSE.delay_ms(polls) / 1000)
-                        return
-                except UnavailableError as e:
-                    outage = e
-                    await asyncio.sleep(_POLL_PAUSE.max_ms / 1000)
+            await _run_in(loop, _join(store, waiter))
     except TimeoutError:
         raise TimeoutError(
             f"projection {projection.name} has not applied event "
             f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s"
-        ) from outage
+        ) from waiter.outage
 
 
 def wait_for_event_sync(projection: ProjectionSpec, *arguments: Any) -> None:
@@ -116,17 +109,52 @@ def _is_in_atomic_block() -> bool:
     return any(one.in_atomic_block for one in db.connections.all(initialized_only=True))
 
 
-async def _poll(query: _Query, store: Any) -> bool:
-    """Run a query on a `SqlStore` or its copy, in the event loop that has the connections."""
+async def _join(store: OffsetStore[Any], waiter: Waiter) -> None:
+    key = (id(store), asyncio.get_running_loop())
+    await _polls.setdefault(key, SharedPoll(partial(_connect, store))).wait(waiter)
+
+
+@asynccontextmanager
+async def _connect(store: OffsetStore[Any]) -> AsyncIterator[Poll]:
+    if isinstance(store, SqlStore):
+        yield partial(_poll, store)
+    else:
+        async with opened(store):
+            yield partial(_applied, store)
+
+
+async def _applied(
+    store: OffsetStore[Any], waiters: Sequence[Waiter], *, beside_worker: bool = False
+) -> list[Waiter]:
+    """Query an open store; a `SqlStore` for all entities at once."""
+    control = require_control(store, "wait_for")
+    groups = defaultdict(list)
+    for one in waiters:
+        groups[one.projection, one.tags or None, one.source].append(one)
+    applied = []
+    for (projection, tags, source), group in groups.items():
+        if isinstance(control, SqlControl):
+            reader = control.for_waiters() if beside_worker else control
+            ids = list({one.entity for one in group})
+            reached = await reader.reached(projection, ids, tags, source)
+            applied += [one for one in group if reached.get(one.entity, -inf) >= one.sequence_nr]
+        else:
+            has = partial(control.has_applied, projection, tags=tags, source=source)
+            applied += [one for one in group if await has(one.entity.decode(), one.sequence_nr)]
+    return applied
+
+
+async def _poll(store: SqlStore, waiters: Sequence[Waiter]) -> list[Waiter]:
+    """Query a store or its copy, in the event loop that has the connections."""
     here, home = asyncio.get_running_loop(), store.event_loop
     background = _backgrounds[-1]
     copy = background.copy_of(store)
     if copy and home is not here:
-        return await _run_in(background.loop(), copy.run(query))
+        return await _run_in(background.loop(), copy.poll(waiters))
 
-    async def run() -> bool:
+    async def run() -> list[Waiter]:
         async with opened(store):
-            return await query(store)
+            return await _applied(store, waiters, beside_worker=copy is not None)
 
     if copy:
         return await run()
@@ -135,7 +163,7 @@ async def _poll(query: _Query, store: Any) -> bool:
     return await asyncio.shield(_run_in(home or background.loop(), run()))
 
 
-async def _run_in(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, bool]) -> bool:
+async def _run_in(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> T:
     if loop is asyncio.get_running_loop():
         return await work
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop))
@@ -150,11 +178,11 @@ class _Copy:
         """Set while this object counts as one user of the store."""
         self._closing: set[asyncio.Task[None]] = set()
 
-    async def run(self, query: _Query) -> bool:
+    async def poll(self, waiters: Sequence[Waiter]) -> list[Waiter]:
         await self._store.open()
         stays_open = False
         try:
-            result = await query(self._store)
+            result = await _applied(self._store, waiters)
             if self._timer is None:
                 stays_open = True
             else:

@@ -14,6 +14,7 @@ from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKe
 from bridge.errors import ConfigError, UnavailableError
 from bridge.projections import MemoryStore, Projection, SqlStore, waiting
 from bridge.projections.stores.base import opened
+from bridge.projections.stores.sql_control import SqlControl
 from tests.projections.stores.databases import SERVERS, async_url, url_of
 from tests.waiting import wait_until
 
@@ -90,6 +91,51 @@ def test_threads_wait_on_an_engine_without_using_its_pool(url):
         await play(SqlStore(engine.execution_options(logging_token="shop")))
         assert engine.pool is pool
         await engine.dispose()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("url", ["sqlite", *SERVERS], indirect=True)
+def test_waiters_share_each_poll_and_need_no_connection_of_the_worker(url, monkeypatch):
+    ids, polls, reached = [f"order-{n}" for n in range(1_200)], [], SqlControl.reached
+
+    async def counted(self, projection, asked, *more):
+        found = await reached(self, projection, asked, *more)
+        polls.append(len(asked))
+        return found
+
+    async def main():
+        engine = create_async_engine(async_url(url), pool_size=1, max_overflow=0)
+        async with SqlStore(engine) as store:
+            projection, claim = projection_of(store), await store.claim(KEY, "id", 0)
+            waits = [asyncio.create_task(projection.wait_for(one, 1, None)) for one in ids]
+            seen = [IncomingEvent(EntityKey("/shop", one.encode()), 1, False, 0) for one in ids]
+            async with store.advance(claim, 1, seen[1:]):  # it has the only connection
+                enough = len(polls) + 2
+                await asyncio.to_thread(wait_until, lambda: len(polls) >= enough)
+                assert set(polls) == {len(ids)}
+            await asyncio.gather(*waits[1:])
+            assert waits[0].cancel(), "its event was not applied"
+            await asyncio.wait(waits)
+            assert asyncio.all_tasks() == {asyncio.current_task()}
+        await engine.dispose()
+
+    monkeypatch.setattr(SqlControl, "reached", counted)
+    asyncio.run(main())
+
+
+def test_one_callers_bad_argument_or_time_out_leaves_the_others_waiting(url):
+    async def main():
+        async with SqlStore(url) as store:
+            projection = projection_of(store)
+            patient = asyncio.create_task(projection.wait_for("anna", 2, None))
+            await apply(store, 1)
+            with pytest.raises(TypeError):
+                await projection.wait_for("anna", None)
+            with pytest.raises(TimeoutError):
+                await projection.wait_for("anna", 2, 0.01)
+            await apply(store, 2)
+            await patient
 
     asyncio.run(main())
 
