@@ -31,40 +31,32 @@ _log = get_logger("bridge.projection")
 _LOCK_WAIT_S: Final = 2
 _RECORDING: Final = "recording the read model's tables"
 
-_HAS_EARLIER_ROWS: Final = """
-SELECT 1 FROM {table}
-WHERE EXISTS (SELECT 1 FROM bridge_projection_tables WHERE projection = %s AND table_name = %s)
-  AND NOT EXISTS (SELECT 1 FROM bridge_projection_tables WHERE projection = %s AND table_name = %s)
-LIMIT 1
-"""
-"""Finds a row that no worker of the projection has written, if all their writes were recorded."""
-
 _Starts = Mapping[tuple[str, int], PartitionStart]
 
 
 @dataclass(slots=True)
 class BatchWrites:
-    """The tables that one transaction writes to, and that are not known to be recorded."""
+    """The tables that one transaction writes to, and that are not known to be recorded.
+
+    Attributes:
+        new: for each of them, whether it had rows before that write.
+    """
 
     projection: str
     recorded: set[str]
-    new: set[str] = field(default_factory=set)
+    new: dict[str, bool] = field(default_factory=dict)
 
     def note(self, connection: Any, sql: object) -> None:
         """Take a handler's statement, before it runs on Django's connection."""
         for table in written_tables(sql, connection.vendor):
             if not (table in self.recorded or table in self.new or is_own(table)):
-                self.new.add(table)
-                if self._has_earlier_rows(connection, table):
-                    _warn(self.projection, f"{table} has rows before the first event changes it")
+                self.new[table] = self._has_rows(connection, table)
 
-    def _has_earlier_rows(self, connection: Any, table: str) -> bool:
+    def _has_rows(self, connection: Any, table: str) -> bool:
         """Return False also if the role may only insert, or if the name is no table."""
-        name = quoted(table, connection.ops.quote_name).replace("%", "%%")
-        keys = [self.projection, FROM_START, self.projection, table]
         try:
             with savepoint(connection), connection.cursor() as cursor:
-                cursor.execute(_HAS_EARLIER_ROWS.format(table=name), keys)
+                cursor.execute(f"SELECT 1 FROM {quoted(table, connection.ops.quote_name)} LIMIT 1")
                 return cursor.fetchone() is not None
         except DatabaseError as e:
             if is_transient(e):
@@ -137,10 +129,17 @@ class TableTracker:
 
     async def record(self, tx: AsyncConnection, writes: BatchWrites) -> None:
         """Store a batch's new tables, as the last step before its commit."""
+        if not writes.new:
+            return
+        projection, columns = writes.projection, self._table.c
+        names = select(columns.table_name).where(columns.projection == projection)
         with translate_commit_errors():
-            for table in sorted(writes.new):
-                async with self._database.own_session(tx):
-                    await self._insert(tx, writes.projection, table)
+            async with self._database.own_session(tx):
+                recorded = set(await tx.scalars(names))  # another worker may have written the rows
+                for table in sorted(writes.new.keys() - recorded):
+                    await self._insert(tx, projection, table)
+                    if writes.new[table] and FROM_START in recorded:
+                        _warn(projection, f"{table} has rows before the first event changes it")
 
     async def committed(self, writes: BatchWrites) -> None:
         """Read the tables again, which another projection may have recorded meanwhile."""
