@@ -13,6 +13,9 @@ __all__ = ["Poll", "SharedPoll", "Waiter"]
 
 _PAUSE: Final = Backoff(first_ms=5, max_ms=100)
 
+_MS_PER_WAITER, _LONGEST_MS = 0.5, 250.0
+"""A poll costs CPU for each entity, which a worker in this process needs most in a burst."""
+
 _POLL_LIMIT_S: Final = 30.0
 """A poll on a silent connection is given up, or it would hang all later callers too."""
 
@@ -84,7 +87,7 @@ class SharedPoll:
             for waiter in waiters:
                 waiter.outage = None
             # A new caller ends the pause early, but the more callers wait, the less so.
-            least_ms = min(_PAUSE.first_ms + len(waiters), _PAUSE.max_ms)
+            least_ms = min(_PAUSE.first_ms + len(waiters) * _MS_PER_WAITER, _LONGEST_MS)
             await asyncio.sleep(least_ms / 1000)
             with suppress(TimeoutError):
                 async with asyncio.timeout((_PAUSE.delay_ms(polls) - least_ms) / 1000):
