@@ -29,7 +29,7 @@ from bridge.writer.models import codec_of
 
 __all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
 
-_KEY_HINT = "convert the keys with str()"
+_KEY_HINT = "convert the keys with str(); of an Enum, take the value"
 
 _log = get_logger("bridge.writer")
 

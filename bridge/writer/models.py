@@ -17,6 +17,7 @@ class ModelCodec:
     """Converts between the instances of one class and JSON. Raises pydantic's errors."""
 
     def __init__(self, model: Any) -> None:
+        self._model = model
         self._adapter: TypeAdapter[Any] = TypeAdapter(model)
         self.schema: Mapping[str, Any] = dict(self._adapter.core_schema)
 
@@ -34,6 +35,8 @@ class ModelCodec:
         """Validate a payload whose keys are those of `dump`, or the model's validation aliases."""
         if self._aliases.is_needed:
             payload = self._aliases.translate(payload)
+        if getattr(self._model, "model_config", {}).get("table"):  # SQLModel would not validate
+            return self._model.model_validate(codec_of(dict).parse(payload))
         return self._adapter.validate_json(payload)
 
     def silent_change(self, instance: object, values: object, payload: bytes) -> str | None:  # noqa: ARG002

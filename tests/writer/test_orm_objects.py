@@ -1,16 +1,23 @@
 """An ORM object that a commit has expired is not stored as `{}` in silence."""
 
+from decimal import Decimal
+
 import pytest
-from pydantic import BaseModel
+from pydantic import BaseModel, ValidationError
 from sqlmodel import Field, Session, SQLModel, create_engine
 
 from bridge.writer import InvalidEventError
+from bridge.writer.models import codec_of
 from tests.logs.capture import capture_logs
 from tests.writer.test_values import stored
 
 
 class Parcel(SQLModel, table=True):
     id: int = Field(primary_key=True)
+
+
+class Price(SQLModel, table=True):
+    amount: Decimal = Field(primary_key=True)
 
 
 class Shipped(BaseModel):
@@ -51,3 +58,11 @@ def test_inside_another_model_it_is_reported(expired):
     assert [line["change"] for line in logs] == [
         "parcel.id is left out, because the ORM has not loaded it"
     ]
+
+
+def test_a_handler_gets_a_tables_fields_with_their_types():
+    parse = codec_of(Price).parse
+    assert parse(stored(Price(amount=Decimal("19.90"))).encode()).amount == Decimal("19.90")
+    for payload in (b"{}", b"no JSON"):
+        with pytest.raises(ValidationError):
+            parse(payload)
