@@ -237,8 +237,12 @@ class ReadModelDatabase:
                     transaction = starting.pop_all()
                 break
         async with transaction:
-            with self.shared_tables.watching(connection, str(offsets["projection"])):
-                yield connection
+            try:
+                with self.shared_tables.watching(connection, str(offsets["projection"])):
+                    yield connection
+            finally:  # USE has no local form, and the application may get this connection next
+                if not self._owns_engine and isinstance(self.dialect, MysqlStoreDialect):
+                    await self.own_session.restore(connection)
             with translate_commit_errors():
                 await guard.confirm()
                 await guard.stop()

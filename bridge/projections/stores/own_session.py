@@ -45,6 +45,11 @@ class OwnSession:
         if connection.in_transaction():
             await undo.aclose()
 
+    async def restore(self, connection: AsyncConnection) -> None:
+        """Undo a handler's settings. A broken transaction is left for its next use to report."""
+        with suppress(Exception):
+            await self._switch(connection, AsyncExitStack())
+
     async def _switch(self, connection: AsyncConnection, undo: AsyncExitStack) -> None:
         own_map = connection.engine.get_execution_options().get(_SCHEMA_MAP)
         found_map = await connection.run_sync(lambda c: c.get_execution_options().get(_SCHEMA_MAP))

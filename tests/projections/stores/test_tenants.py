@@ -133,3 +133,23 @@ def test_an_at_least_once_handler_may_leave_its_settings_in_the_stores_pool(url)
 
     asyncio.run(main())
     tenant.require_applied(url, [])
+
+
+@pytest.mark.parametrize("failing", [None, BAD])
+def test_the_application_gets_its_connection_back_as_it_was(url, failing):
+    tenant = Tenant(url)
+
+    def handler(event, tx):
+        for statement in tenant.entering("LOCAL"):
+            tx.exec_driver_sql(statement)
+        assert event.sequence_nr != failing
+
+    async def main():
+        engine = create_async_engine(async_url(tenant.url), pool_size=1, max_overflow=0)
+        await work_beside_a_peer(handler, SqlStore(engine))
+        async with engine.connect() as connection:
+            rows = await connection.exec_driver_sql("SELECT * FROM bridge_projection_offsets")
+        await engine.dispose()
+        assert len(rows.all()) == 2
+
+    asyncio.run(main())
