@@ -11,6 +11,7 @@ from unittest.mock import patch
 from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
 from django.core.signals import request_started
+from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.transaction import atomic
 
 from bridge.django.atomic import call_atomically
@@ -85,7 +86,8 @@ class _InlineRunner:
 
     def __init__(self, projections: Sequence[Projection]) -> None:
         self._projections = [(one, _alias_of(one)) for one in projections]
-        self._journal = journal_alias()
+        # The router of django-tenants denies shared tables while a tenant is active.
+        self._journal = journal_alias() if len(connections.settings) > 1 else DEFAULT_DB_ALIAS
         self._test_blocks = self._open_blocks()
         self._is_applying = False
 

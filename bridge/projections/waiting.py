@@ -88,7 +88,8 @@ def wait_for_event_sync(projection: ProjectionSpec, *arguments: Any) -> None:
             return e
         return None
 
-    waiting = asyncio.run_coroutine_threadsafe(wait(), _backgrounds[-1].loop())
+    background = _backgrounds[-1].loop()
+    waiting = asyncio.run_coroutine_threadsafe(wait(), background)
     try:
         if timeout := waiting.result():
             if _is_in_atomic_block():
@@ -107,6 +108,17 @@ def _is_in_atomic_block() -> bool:
     if db is None or not sys.modules["django.conf"].settings.configured:
         return False
     return any(one.in_atomic_block for one in db.connections.all(initialized_only=True))
+
+
+def _refuse_django_on_gevent() -> None:
+    """All greenlets would see the background loop, and Django would refuse their queries."""
+    monkey = sys.modules.get("gevent.monkey")
+    is_checked = "django.db" in sys.modules and not os.environ.get("DJANGO_ALLOW_ASYNC_UNSAFE")
+    if is_checked and monkey and monkey.is_module_patched("threading"):
+        raise ConfigError(
+            "waiting for a projection needs a real thread, which gevent has replaced",
+            "serve the views that wait with threads, as `gunicorn -k gthread` does",
+        )
 
 
 async def _join(store: OffsetStore[Any], waiter: Waiter) -> None:
@@ -214,6 +226,7 @@ class _Background:
     def loop(self) -> asyncio.AbstractEventLoop:
         with self._lock:
             if self._loop is None:
+                _refuse_django_on_gevent()
                 loop = asyncio.new_event_loop()
                 threading.Thread(target=loop.run_forever, name="bridge-wait", daemon=True).start()
                 self._loop = loop

@@ -1,6 +1,8 @@
 """A view that waits for a projection runs in Django's test cases, without a broker."""
 
+import sys
 import unittest
+from unittest.mock import Mock
 
 import pytest
 from django.db import connection, transaction
@@ -10,7 +12,8 @@ from django.urls import path
 
 from bridge.django import DjangoStore
 from bridge.django.testing import run_inline
-from bridge.projections import Projection
+from bridge.errors import ConfigError
+from bridge.projections import Projection, waiting
 from bridge.writer import Event, append
 from tests.django.models import Applied
 
@@ -141,3 +144,20 @@ def test_a_real_wait_inside_an_atomic_block_gets_a_hint(caplog, monkeypatch):
     with transaction.atomic(), pytest.raises(TimeoutError, match="non_atomic_requests"):
         projection.wait_for_sync("anna", _append(), timeout=0.2)
     assert "wait_in_transaction" in caplog.text
+
+
+@pytest.mark.parametrize("url", ["sqlite"], indirect=True)
+def test_under_gevent_a_wait_is_refused_before_its_loop_starts(monkeypatch):
+    monkeypatch.setitem(sys.modules, "gevent.monkey", Mock())
+    monkeypatch.setattr(waiting, "_backgrounds", [waiting._Background()])
+    with pytest.raises(ConfigError, match="gthread"):
+        _projection().wait_for_sync("anna", 1)
+
+
+@pytest.mark.parametrize("url", ["sqlite"], indirect=True)
+def test_with_one_database_no_router_is_asked_for_the_journal():
+    projection, router = _projection(), Mock(spec=["allow_migrate"])
+    router.allow_migrate.return_value = False
+    with override_settings(DATABASE_ROUTERS=[router]), run_inline(projection):
+        projection.wait_for_sync("anna", _append())
+    assert _numbers() == [100]
