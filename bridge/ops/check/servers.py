@@ -11,7 +11,7 @@ from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_outbox_table
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.witness import IF_LOG_GAP, REANCHOR
 from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
 from bridge.kafka.admin.topic_risks import topic_risks
 from bridge.kafka.admin.topics import (
@@ -213,7 +213,9 @@ class _JournalTopics:
         problems = (identity_mismatch(self._context, health, one.cursor) for one in found)
         problem = next((one for one in problems if one is not None), None)
         if problem is not None:
-            yield CheckResult("error", self._about, problem, REANCHOR)
+            reads_log = self._context.journal.capabilities.reads_log
+            hint = f"run `bridge init`, then {REANCHOR}. {IF_LOG_GAP}" if reads_log else REANCHOR
+            yield CheckResult("error", self._about, problem, hint)
             return
         yield CheckResult("ok", self._about, "the database matches the cursor")
         if refusal := id_reuse_problem(self._context, health, found[0].cursor):
