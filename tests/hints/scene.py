@@ -4,9 +4,11 @@ import json
 import re
 import shlex
 import time
+import uuid
 from collections import defaultdict
 from contextlib import ExitStack
 from functools import cached_property
+from time import time_ns
 from unittest.mock import patch
 
 from pymongo import MongoClient
@@ -88,6 +90,10 @@ class Scene(OutboxStage):
         if arrives:
             self.expected[key].append(n)
         return n
+
+    def new_id(self):
+        """Without its log, MySQL keeps no other sign of the order of rows that have no time."""
+        return super().new_id() if self.is_postgres else str(uuid.UUID(int=time_ns()))
 
     def begin(self, *flags):
         """Install, publish an event, and leave one waiting."""

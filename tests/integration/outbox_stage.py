@@ -62,10 +62,13 @@ class OutboxStage:
         insert = f"INSERT INTO {table} VALUES (:id, 'order', :key, 'Changed', :payload)"
         with closing(self.engine.connect()) as connection, connection.begin():
             for value in values:
-                row = {"id": str(uuid.uuid4()), "key": key, "payload": json.dumps({"n": value})}
+                row = {"id": self.new_id(), "key": key, "payload": json.dumps({"n": value})}
                 connection.execute(text(insert), row)
                 if delete:
                     connection.execute(text(f"DELETE FROM {table} WHERE id = :id"), row)
+
+    def new_id(self) -> str:
+        return str(uuid.uuid4())
 
     def drain(self) -> None:
         self.bridge.run("relay", "--until-caught-up", timeout_s=120)
