@@ -1,7 +1,7 @@
 """Partitions move between workers, and a former owner changes nothing."""
 
 import asyncio
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from itertools import count
 from pathlib import Path
 
@@ -34,6 +34,8 @@ def test_a_worker_blocked_in_its_handler_is_fenced_by_its_successor(
                 await model.apply(event, tx)
                 if event.sequence_nr == 11 and not held.is_set():
                     held.set()
+                    with suppress(asyncio.CancelledError):  # a frozen call cannot be cancelled
+                        await release.wait()
                     await release.wait()
                     await model.apply(event, tx)  # its transaction has been aborted
             except DBAPIError:
