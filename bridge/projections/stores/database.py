@@ -87,7 +87,8 @@ class ReadModelDatabase:
         self._engine = engine = new_engine(given) if isinstance(given, URL) else given
         self.tables = tables
         self.dialect = _DIALECTS[name](tables, engine.dialect)
-        self.own_session = OwnSession(self.dialect)
+        self._is_mysql = isinstance(self.dialect, MysqlStoreDialect)
+        self.own_session = OwnSession(self.dialect, remembers=self._is_mysql and self._owns_engine)
         self.shared_tables = SharedTables(engine.url, self.dialect, isolation_level)
         self.max_idle_s = max_idle_s
         self.name = engine.dialect.name
@@ -226,6 +227,7 @@ class ReadModelDatabase:
             transaction.callback(_guards.pop, connection.sync_connection)
             transaction.push_async_callback(guard.stop)
             await guard.start()
+            self.own_session.hand_over(connection)
             return connection, guard
 
         while True:
@@ -241,7 +243,7 @@ class ReadModelDatabase:
                 with self.shared_tables.watching(connection, str(offsets["projection"])):
                     yield connection
             finally:  # USE has no local form, and the application may get this connection next
-                if not self._owns_engine and isinstance(self.dialect, MysqlStoreDialect):
+                if self._is_mysql and not self._owns_engine:
                     await self.own_session.restore(connection)
             with translate_commit_errors():
                 await guard.confirm()

@@ -15,6 +15,7 @@ from bridge.projections.stores.dialects.base import SessionSettings, StoreDialec
 __all__ = ["OwnSession"]
 
 _SCHEMA_MAP: Final = "schema_translate_map"
+_IS_OWN: Final = "bridge_has_own_settings"
 
 
 class OwnSession:
@@ -23,11 +24,16 @@ class OwnSession:
     The handler's settings return, because a framework may remember what it has set, and deferred
     triggers run at the commit.
 
+    Args:
+        remembers: only a handler changes the settings, and no rollback or other user of the pool.
+            They are then read once for each batch.
+
     Attributes:
         settings: None for SQLite, and for a pool that no handler uses.
     """
 
-    def __init__(self, dialect: StoreDialect) -> None:
+    def __init__(self, dialect: StoreDialect, *, remembers: bool) -> None:
+        self._remembers = remembers
         self.settings: SessionSettings | None = None
         self._dialect = dialect
 
@@ -45,6 +51,10 @@ class OwnSession:
         if connection.in_transaction():
             await undo.aclose()
 
+    def hand_over(self, connection: AsyncConnection) -> None:
+        """Call this before a handler gets the connection."""
+        connection.info.pop(_IS_OWN, None)
+
     async def restore(self, connection: AsyncConnection) -> None:
         """Undo a handler's settings. A broken transaction is left for its next use to report."""
         with suppress(Exception):
@@ -56,7 +66,10 @@ class OwnSession:
         if found_map != own_map:
             await connection.execution_options(schema_translate_map=own_map)
             undo.push_async_callback(connection.execution_options, schema_translate_map=found_map)
-        own = self.settings
-        if own and (found := await self._dialect.read_session(connection)) and found != own:
+        if (own := self.settings) is None or connection.info.get(_IS_OWN):
+            return
+        found = await self._dialect.read_session(connection)
+        connection.info[_IS_OWN] = self._remembers and found == own
+        if found and found != own:
             await self._dialect.change_session(connection, found, own)
             undo.push_async_callback(self._dialect.change_session, connection, own, found)
