@@ -54,11 +54,17 @@ def new_owner(site, _):
     site.administer(f"CREATE ROLE {first}", f"CREATE ROLE {second}")
     site.administer(*(alter + first for (alter,) in site.sql(_EACH_NEW_OWNER)))
     site.wait_for_traffic()
-    site.administer(f"REASSIGN OWNED BY {first} TO {second}", f"DROP ROLE {first}")
+    _reassign(site, first, second)
     site.wait_for_traffic()
     site.stop_relay()
-    site.administer(f"REASSIGN OWNED BY {second} TO CURRENT_USER", f"DROP ROLE {second}")
+    _reassign(site, second, "CURRENT_USER")
     site.start_relay()
+
+
+def _reassign(site, old, new):
+    """Follow the manual, which locks the tables in the order of an insert."""
+    reassign = f"REASSIGN OWNED BY {old} TO {new}"
+    site.administer("BEGIN", "LOCK TABLE journal", reassign, "COMMIT", f"DROP ROLE {old}")
 
 
 def _next_period(site):
