@@ -91,7 +91,8 @@ def test_each_read_model_is_the_fold_of_the_journal(
             wait_for("all workers have partitions", all_have_partitions)
             enough = sum(last.values()) + _EVENTS_PER_KILL + rng.randrange(_EVENTS_PER_KILL // 2)
             write(rng.choices(_ENTITIES, k=2 * _EVENTS_PER_KILL))
-            wait_for(f"{enough} invoices", lambda n=enough: _invoices(model) >= n)
+            while (seen := _invoices(model)) < enough:  # only a stall fails, not a slow machine
+                wait_for(f"over {seen} invoices", lambda n=seen: _invoices(model) > n)
             workers[kill % 3].kill()
             workers[kill % 3] = start()
         with sync_engine(journal).connect() as connection:
