@@ -12,6 +12,7 @@ from bridge.journals.shared.witness import Witness
 from bridge.kafka.factory import cursor_store
 from bridge.writer import Event, append
 from tests.integration.outbox_stage import OutboxStage
+from tests.service.port import served
 from tests.services.mysql import READABLE_LOG
 
 _WAL = pytest.param("wal", marks=pytest.mark.slow)
@@ -94,6 +95,34 @@ def test_other_events_before_the_cursor_stop_the_relay(outbox):
     assert "the log has another event" in outbox.refusal()
     outbox.follow_hint()
     assert outbox.values() == {"a": [*range(60)]}
+
+
+@pytest.mark.parametrize("outbox", [_QUICK_WAL, _BINLOG], indirect=True)
+def test_the_restore_of_an_idle_journal_stops_the_relay(outbox):
+    def write_elsewhere(transactions):
+        for _ in range(transactions):
+            outbox.sql("INSERT INTO other VALUES (repeat('x', 1900))")
+
+    def wait_for_another_witness():
+        old = cursors.latest().identity.witness
+        relay.wait(lambda: cursors.latest().identity.witness != old, "another witness")
+
+    outbox.sql("CREATE TABLE other (filler text)")
+    outbox.write("a", 1)
+    outbox.start()
+    cursors = cursor_store(load_config(outbox.bridge.config, {}), "orders", 0)
+    with served(outbox.bridge, "idle") as relay:
+        relay.wait_for_state("leading")
+        outbox.back_up()
+        for _ in range(2):  # the backup may have the first, from the relay's start
+            write_elsewhere(10)
+            wait_for_another_witness()
+    outbox.restore()
+    outbox.write("a", 2)
+    write_elsewhere(100)
+    assert "the witness that the cursor names is missing" in outbox.refusal()
+    outbox.follow_hint()
+    assert outbox.values() == {"a": [1, 2]}
 
 
 @pytest.mark.parametrize("outbox", [_QUICK_WAL, _BINLOG], indirect=True)

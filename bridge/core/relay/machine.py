@@ -14,7 +14,7 @@ from enum import Enum, auto
 from typing import Generic, TypeVar
 
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
-from bridge.core.model.positions import Position
+from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.core.model.restore_digests import is_witnessed
 from bridge.core.relay.accumulator import Accumulator
 from bridge.core.relay.batching import Batch, BatchStep
@@ -200,6 +200,7 @@ class RelayMachine(Generic[R]):
         self._opened_bytes = batch_bytes
         self._claimed = self._owned = False
         self._witness_uncommitted = self._published_since_renewal = False
+        self._passed_since_renewal = False
         self._blocked: str | None = None
         self._error_unless_fenced: BridgeError | None = None
         self._exit_error: BridgeError | None = None
@@ -505,6 +506,8 @@ class RelayMachine(Generic[R]):
     def _witness_renewed(self, outcome: WitnessRenewed, now_ms: float) -> None:
         # Until a committed cursor names it, only digests protect the last events.
         self._witness_uncommitted |= not is_witnessed(self._held_cursor())
+        self._witness_uncommitted |= self._passed_since_renewal
+        self._passed_since_renewal = False
         self.cursor = replace(self._held_cursor(), identity=outcome.identity)
         self._renewed_identity, self._published_since_renewal = outcome.identity, False
         self._timers.witness_renewed(now_ms)
@@ -569,7 +572,10 @@ class RelayMachine(Generic[R]):
         rows = outcome.cursor.rows - effect.cursor.rows
         self.stats.committed(rows)
         self._published_since_renewal |= rows > 0
-        self._timers.committed(rows, effect.cursor.identity, identity)
+        passed = not rows and self._passes_other_writes(effect.cursor, outcome.cursor)
+        self._passed_since_renewal |= passed
+        if rows or passed:
+            self._timers.advanced(effect.cursor.identity, identity)
         self._committed_at_ms = now_ms
         self._witness_uncommitted = outcome.cursor.identity != identity
         if self._claimed:  # the claim itself succeeds even if a tag topic rejects writes
@@ -579,6 +585,15 @@ class RelayMachine(Generic[R]):
         self._sibling = self._later_witness = None  # the shard has its own cursor now
         self._known_owners = (self._settings.owner,)
         self._move(PhaseEvent.DONE)
+
+    def _passes_other_writes(self, before: Cursor, after: Cursor) -> bool:
+        """Return whether a commit without rows needs a new witness.
+
+        A restored database gives the passed positions to new rows, unless they are times. The
+        commit of a witness passes that witness's own write, which must not call for the next.
+        """
+        is_exempt = self._witness_uncommitted or isinstance(after.position, WatermarkPosition)
+        return after.position != before.position and not is_exempt
 
     def _superseded(self, outcome: Superseded, now_ms: float) -> None:
         if outcome.by:

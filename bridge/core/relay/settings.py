@@ -21,7 +21,7 @@ class RelaySettings:
         poll_growth: the factor between the pauses after two empty polls. With the default, a pause
             is about a fifth of the time since the last row, until it reaches `poll_interval_ms`.
         start_limit_ms: how long a server may be unreachable before the first success.
-        witness_period_ms: the age at which the witness is renewed while rows flow.
+        witness_period_ms: the age at which the witness is renewed while the cursor advances.
         topics_period_ms: how often topic ids are compared.
         idle_commit_ms: a relay commits a cursor after this idle time, so that Kafka does not expire
             its transactional id (7 days by default), which would end fencing.

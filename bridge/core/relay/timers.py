@@ -90,9 +90,9 @@ class Timers:
         self._witness_at_ms = now_ms + self._settings.witness_period_ms
         self._witness_used = False
 
-    def committed(self, rows: int, named: JournalIdentity, current: JournalIdentity) -> None:
-        """Record a commit of `rows` rows whose cursor has the identity `named`."""
-        self._witness_used = self._witness_used or (rows > 0 and named == current)
+    def advanced(self, named: JournalIdentity, current: JournalIdentity) -> None:
+        """Record the commit of a cursor that has advanced, and has the identity `named`."""
+        self._witness_used |= named == current
 
     def rows_read(self) -> None:
         """Record a poll that has found rows or waited for them; the next may follow at once."""

@@ -47,6 +47,18 @@ def test_an_idle_relay_commits_its_position_once_a_period() -> None:
     harness.expect(WaitUntil)
 
 
+def test_one_witness_follows_an_idle_cursor_that_has_moved() -> None:
+    harness = Harness(idle_commit_ms=10_000, witness_period_ms=5_000).start()
+    harness.now += 10_000
+    harness.read(page(end=3, drained=True))
+    harness.publish()
+    harness.do(RenewWitness, WitnessRenewed(identity("w1")))
+    for pause_ms in (10, 10_000, 10_000):
+        harness.now += pause_ms
+        harness.do(ReadPage, page(end=4, drained=True))  # past the witness's own write
+        assert harness.publish().cursor.identity == identity("w1")
+
+
 def test_a_checkpoint_is_committed_without_rows() -> None:
     harness = Harness().start()
     harness.read(replace(page(end=3), rests=True, checkpoint=True))
