@@ -22,11 +22,14 @@ _DUE: Final = (
     "(at|on|for|from|after|until|time|date|ms|seconds)*|notbefore|enqueuetime"
     "|(deliver|send|publish|process|dispatch|run|execute|fire)(at|after)(utc|ms)?"
 )
-_NEVER_DUE: Final = ".*(expir|lock|lease|valid|timeout|deadline|creat|add|updat|modif|retain).*"
+_EXPIRY: Final = "expir|(?<!un)(?<!b)lock|(?<!re)lease|valid(?!from|after)|timeout|deadline|retain"
+_PAST: Final = "creat|add|updat|modif"
+_TIME_NAME: Final = ".*(at|on|for|from|after|until|time|date|stamp|ts|utc|ms|millis|epoch|eta)"
 _PLACEMENT: Final = "(kafka|target)?partition(key|id|no|number)?"
 _PLACEHOLDERS: Final = (None, "", "{}", "null", b"", b"{}")
 _CLOCK_SKEW_MS: Final = 60_000
 _RECENT_MS: Final = 600_000  # less than any two zones differ
+_ZONES_APART_MS: Final = 26 * 3_600_000  # no two zones differ more
 _ZONE_HINT: Final = (
     "set `columns.timezone` to the application's zone{} and, if events are parked, `records."
     "timestamp: publish`. Run `bridge init`, restart the relays, and run `bridge dlq replay --all`"
@@ -88,7 +91,7 @@ def zone_problems(journal: Journal, about: str, now_ms: int) -> Iterator[tuple[C
         server_ahead_ms = lead_ms - offset_ms(time_zone(server), now_ms)
         zone = server if ahead_ms != server_ahead_ms < _RECENT_MS else ""
         is_declared = journal.columns and journal.columns.timezone
-        if _RECENT_MS < ahead_ms < 26 * 3_600_000:  # no two zones are further apart
+        if _RECENT_MS < ahead_ms < _ZONES_APART_MS:
             level: Level = "error" if zone and is_default else "warning"
             what = f"its newest value is {ahead_ms // 60_000} minutes ahead of the clock"
         elif zone and is_default and not is_declared and abs(ahead_ms) > _RECENT_MS:
@@ -115,9 +118,12 @@ def _due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str
                 yield name
         elif facts.kind in ("time", "integer") and re.fullmatch(_DUE, plain):
             yield name
-        elif facts.kind == "time" and name not in (layout.timestamp, *mark_columns(table)):
-            is_future = any((time_ms(one) or 0) > now_ms + _CLOCK_SKEW_MS for one in values)
-            if is_future and not re.fullmatch(_NEVER_DUE, plain):
+        elif facts.kind == "time" or re.fullmatch(_TIME_NAME, plain):  # else it may be an id
+            # A time that says when something happened is more likely in another zone.
+            is_past = name in (layout.timestamp, *mark_columns(table)) or re.search(_PAST, plain)
+            limit_ms = now_ms + (_ZONES_APART_MS if is_past else _CLOCK_SKEW_MS)
+            is_future = any((time_ms(one) or 0) > limit_ms for one in values)
+            if is_future and not re.search(_EXPIRY, plain):
                 yield name
 
 

@@ -170,6 +170,13 @@ def test_a_named_layout_is_ordered_by_the_tables_own_id_or_time(columns, added):
         (table("outbox", f"id:uuid {DEBEZIUM}"), "out of order"),
         (polled("available_at:time"), "available_at says that they are due later"),
         (polled("next_attempt_at:time", [FUTURE]), "next_attempt_at says"),
+        (polled("release_at:time", [FUTURE]), "release_at says"),
+        (polled("valid_from:time", [FUTURE]), "valid_from says"),
+        (polled("blocked_until:time", [FUTURE]), "blocked_until says"),
+        (polled("published_at:time?", [FUTURE]), "published_at says"),
+        (polled("timestamp:time", [FUTURE]), "timestamp says"),
+        (polled("remind_at", [FUTURE]), "remind_at says"),
+        (polled("wake_ms:integer", [str(NOW_MS + 3_600_000)]), "wake_ms says"),
         (polled("status", ["Delayed"]), "status says"),
         (replace(polled("region"), partition_key=("region",)), "UPDATE of region can move"),
         (table("outbox", KAFKA, ("1", "t", "k", {})), "payload is empty in some"),
@@ -190,6 +197,11 @@ def test_a_plain_table_has_no_differences():
     columns = "created_at:time next_retry_at:time expires_at:time sent_at:time?"
     facts = polled(columns, [PAST, PAST, FUTURE, None])
     assert warnings(replace(facts, partition_key=("created_at",))) == ""
+
+
+@pytest.mark.parametrize("name", ["account_no", "locked_until", "lease_until", "updated_at"])
+def test_a_number_a_lease_or_a_local_time_is_no_due_time(name):
+    assert "due later" not in warnings(polled(f"{name}:integer", [str(NOW_MS + 3_600_000)]))
 
 
 def test_rows_that_move_with_their_mark_get_the_trigger():
