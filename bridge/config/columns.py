@@ -66,6 +66,7 @@ class Columns(BaseModel):
         event_type_path: the path to the type in a JSON payload, which overrides `event_type`.
         headers: scalar columns that become headers of the same names.
         metadata: a column with a JSON object whose members become headers.
+        trace_context: a column with Debezium's span context, which becomes ``traceparent``.
         deleted: a column that is true in rows that are not events.
         sent: the flag, time or status by which a poller marks a sent row; false if it deletes them.
         id: a unique column that increases with every insert into the table.
@@ -92,6 +93,7 @@ class Columns(BaseModel):
     event_type_path: JsonPath | None = None
     headers: References | None = None
     metadata: ReferenceOrAbsent | None = None
+    trace_context: ValueReference | None = None
     deleted: Identifier | None = None
     sent: SentColumn | None = None
     id: IdentifierOrAbsent | None = None
@@ -139,13 +141,14 @@ class Columns(BaseModel):
         if self.payload_format or self.content_type:
             binary = given.get("binary", layout.binary)
             given["content_type"] = self.content_type or (None if binary else layout.content_type)
-        if self.timestamp_format:
-            given["time_format"] = self.timestamp_format
+        given["time_format"] = self.timestamp_format or layout.time_format
         given["timezone"] = None if self.timezone in (None, "UTC") else time_zone(self.timezone)
         if self.headers is not None:
             given["headers"] = self.headers
             if layout.event_id not in self.headers:  # the table may lack the layout's column
                 given.setdefault("event_id", None)
+        if self.trace_context not in (None, *(headers := given.get("headers", layout.headers))):
+            given["headers"] = (*headers, self.trace_context)
         if self.payload:
             given["binary_payload"] = None
         if self.deleted:

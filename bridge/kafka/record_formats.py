@@ -19,8 +19,10 @@ from bridge.envelope.formats.debezium_expansion import JsonExpander
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.formats.event_type import type_from_payload
 from bridge.envelope.formats.formatter import Formatter
+from bridge.envelope.formats.trace_context import with_trace_headers
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
+from bridge.layouts import reference
 
 __all__ = ["debezium_format", "formatter_of", "payload_decoder", "schema_ids_of"]
 
@@ -57,6 +59,11 @@ def formatter_of(
     if columns and columns.event_type_path:
         path = tuple(columns.event_type_path.split(".")[1:])
         transforms.append(partial(type_from_payload, path))
+    if columns and (traced := columns.trace_context):
+        column = reference(traced).header
+        placed = records.debezium.placed_in_headers + records.debezium.placed_in_envelope
+        keep = traced in (columns.headers or ()) or any(one.column == column for one in placed)
+        transforms.append(partial(with_trace_headers, column, keep_column=keep))
     record_format: RecordFormat = RawFormat()
     if records.format == "debezium":
         record_format = debezium_format(config, journal, schema_ids)

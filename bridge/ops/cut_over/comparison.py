@@ -11,13 +11,14 @@ from confluent_kafka import Message
 
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
+from bridge.envelope.formats.trace_context import TRACE_HEADERS
 from bridge.envelope.headers import Header
 from bridge.envelope.records import TopicFacts
 from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.ops.context import JournalContext
 
-__all__ = ["ComparedRecord", "Digests", "Part", "RelayRecords", "digest"]
+__all__ = ["ComparedRecord", "Digests", "Part", "RelayRecords", "digest", "ignored_headers"]
 
 _CONNECTOR_ONLY = "__debezium."
 _NAME_SETS_CACHED = 1_000
@@ -40,6 +41,12 @@ def digest(data: bytes | None) -> int:
     return int.from_bytes(blake2b(data, digest_size=8).digest(), signed=True)
 
 
+def ignored_headers(config: Config, journal: str) -> Collection[str]:
+    """Return the headers that cannot be equal: the connector puts its own spans there."""
+    columns = config.journals[journal].columns
+    return TRACE_HEADERS if columns and columns.trace_context else ()
+
+
 class ComparedRecord(NamedTuple):
     """A record as consumers get it.
 
@@ -53,9 +60,10 @@ class ComparedRecord(NamedTuple):
     headers: Sequence[tuple[str, bytes | None]]
 
     @classmethod
-    def of(cls, partition: int, message: Message) -> "ComparedRecord":
+    def of(cls, partition: int, message: Message, ignored: Collection[str]) -> "ComparedRecord":
         """Return a record of the connector."""
         headers = (one for one in headers_of(message) if not one[0].startswith(_CONNECTOR_ONLY))
+        headers = (one for one in headers if one[0] not in ignored)
         return cls(partition, message.key(), message.value(), _sorted(headers))
 
     def digests(self) -> "Digests":
@@ -105,7 +113,7 @@ class RelayRecords:
         records = config.records_of(journal)
         self._topics = topics
         placed = records.debezium.placed_in_headers if records.format == "debezium" else ()
-        self._placed = {column.name for column in placed}
+        self._placed = {column.name for column in placed} - {*ignored_headers(config, journal)}
         self._encoder = JournalContext(config, journal).encoder(schema_ids, late=True)
 
     def content(self, row: JournalRow, topic: str, theirs: Digests) -> ComparedRecord | str:

@@ -4,7 +4,7 @@ Other services may write to the same topics. A record whose id is no event of th
 theirs, or of a row that was deleted before `bridge init`.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from confluent_kafka import Message
@@ -149,8 +149,9 @@ class PartitionEvidence(NamedTuple):
 class ConnectorIndex(TempDatabase):
     """Matches records with events. Add the records, then the events, then call `match`."""
 
-    def __init__(self) -> None:
+    def __init__(self, ignored_headers: Collection[str]) -> None:
         super().__init__(_TABLES)
+        self.ignored_headers = ignored_headers
 
     def add_records(
         self, messages: Iterable[tuple[tuple[str, int, int], Message]], source: bytes
@@ -163,9 +164,8 @@ class ConnectorIndex(TempDatabase):
                 yield record
                 continue
             topic, partition, offset = at
-            batch.append(
-                (topic, record.event_id, offset, *ComparedRecord.of(partition, message).digests())
-            )
+            theirs = ComparedRecord.of(partition, message, self.ignored_headers)
+            batch.append((topic, record.event_id, offset, *theirs.digests()))
             if len(batch) == _BATCH:
                 self._add_batch(batch)
         self._add_batch(batch)

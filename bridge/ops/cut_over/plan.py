@@ -16,7 +16,7 @@ from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
 from bridge.ops.audit.topics import read_messages
 from bridge.ops.context import JournalContext
-from bridge.ops.cut_over.comparison import digest
+from bridge.ops.cut_over.comparison import digest, ignored_headers
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
 from bridge.ops.cut_over.proof import Proof
@@ -98,7 +98,8 @@ class CutOverPlan:
         self.report = CutOverReport()
         routed = {at: span for at, span in self._spans.items() if names.routes_to(at[0])}
         _log.info("reading_topics", records=sum(end - at for at, end in routed.values()))
-        with ConnectorIndex() as index, ExitStack() as on_failure:
+        ignored = ignored_headers(context.config, context.name)
+        with ConnectorIndex(ignored) as index, ExitStack() as on_failure:
             messages = read_messages(context.brokers.settings, routed)
             self._own = TopicIndex(index.add_records(messages, context.source))
             on_failure.callback(self.close)

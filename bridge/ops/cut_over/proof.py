@@ -139,4 +139,5 @@ class Proof:
                     "run the command again",
                     code="kafka-unavailable",
                 )
-            yield Sample(rows[event_id], topic, offset, ComparedRecord.of(partition, messages[0]))
+            theirs = ComparedRecord.of(partition, messages[0], self._index.ignored_headers)
+            yield Sample(rows[event_id], topic, offset, theirs)

@@ -20,6 +20,7 @@ from bridge.envelope.formats.debezium_columns import (
     PAYLOAD_TYPES,
 )
 from bridge.envelope.formats.debezium_converters import Converter
+from bridge.envelope.formats.trace_context import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 from bridge.errors import BridgeError
 from bridge.ops.audit.journal_rows import id_column
 from bridge.ops.context import JournalContext
@@ -30,6 +31,7 @@ __all__ = ["Remedy", "Sample", "find_remedy"]
 
 _Changes = dict[str, Any]
 _PARTS = (Part.KEY, Part.VALUE, Part.HEADERS)
+_REINSTALL = "and run `bridge uninstall --drop-events` and `bridge init` while the connector runs"
 _AVRO_PREFIX = 5
 """The magic byte 0, and the schema's id."""
 
@@ -224,13 +226,15 @@ def _notes(sample: Sample, ours: ComparedRecord | str, type_column: str | None) 
     if theirs.key == own.key and theirs.partition != own.partition:
         yield "a custom partitioner is not supported, nor partitions added since these events"
     for name, value in theirs.headers:
-        if name not in dict(own.headers):
+        if name in TRACE_HEADERS and name not in dict(own.headers):
+            setting = f"`columns.trace_context: {DEBEZIUM_TRACE_COLUMN}`"
+            yield f"if a column has the span context, set {setting} or its name, {_REINSTALL}"
+        elif name not in dict(own.headers):
             is_type = value == (sample.row.event_type or "").encode(errors="replace")
             column = type_column if value and is_type and type_column else "COLUMN"
             yield (
                 f"for the header {printable(name)}, add {column} to `columns.headers` and "
-                f"{column}:{printable(name)} to `records.debezium.headers`, and run `bridge "
-                "uninstall --drop-events` and `bridge init` while the connector runs"
+                f"{column}:{printable(name)} to `records.debezium.headers`, {_REINSTALL}"
             )
 
 

@@ -6,13 +6,13 @@ from bridge.ops.debezium_import.connector import Connector
 
 __all__ = ["judge_remaining"]
 
+_TRACING_INTERCEPTOR: Final = "io.debezium.tracing.DebeziumTracingProducerInterceptor"
 _CHANGES: Final = {
     "column.mask.*": "bridge does not mask columns",
     "column.truncate.*": "bridge does not truncate columns",
     "converters": "bridge has no custom converters of column types",
     "post.processors": "bridge has no post processors",
     "message.prefix.include.list": "bridge relays the table, and no logical decoding messages",
-    "producer.override.interceptor.classes": "bridge runs no interceptors",
     "producer.override.partitioner.class": "bridge partitions by the key's hash, as Kafka does",
     "snapshot.select.statement.overrides": "bridge's backfill has all rows of the table",
     "topic.creation.groups": "all new topics get the same settings",
@@ -39,6 +39,9 @@ Those that set types and names are here too: they have been rejected already if 
 
 def judge_remaining(connector: Connector) -> None:
     """Reject each unread option, unless it is known to leave the records of events as they are."""
+    for option in connector.unread("producer.*interceptor.classes"):
+        if connector.raw(option) not in ("", _TRACING_INTERCEPTOR):
+            connector.reject(option, "bridge runs no interceptors")
     for glob, difference in _CHANGES.items():
         for option in filter(connector.has, connector.unread(glob)):
             connector.reject(option, difference)

@@ -9,6 +9,7 @@ from bridge.envelope.formats.debezium_columns import (
     NOT_NULL,
     PAYLOAD_TYPES,
 )
+from bridge.envelope.formats.trace_context import DEBEZIUM_TRACE_COLUMN
 from bridge.errors import ConfigError
 from bridge.layouts.references import MESSAGE, written
 from bridge.ops.debezium_import.columns import TypeResolver
@@ -57,6 +58,7 @@ class RouterTranslation:
         self._id = self._column("table.field.event.id", "id")
         self._type = self._option("table.field.event.type", "type")
         self._time = self._column("table.field.event.timestamp", "")
+        self._trace = self._trace_column(transforms.tracer)
         self._placed = self._placements()
         self._used: dict[str, str] = {}
         settings = self._payload_options() | self._placed_columns()
@@ -85,6 +87,17 @@ class RouterTranslation:
             what = f"{self._outbox} has no column {name}, so the connector fails too"
             self._connector.reject(self._router + option, what)
         return name
+
+    def _trace_column(self, tracer: str | None) -> str | None:
+        """Return the column of the span context. The router reads it without any option, too."""
+        connector, option = self._connector, "tracing.span.context.field"
+        is_traced = tracer or connector.unread(f"{self._router}tracing.*")
+        name = self._option(option, DEBEZIUM_TRACE_COLUMN)
+        name = connector.get(tracer + option, name) if tracer else name
+        if is_traced and not (self._types.knows(name) or self._types.lacks(name)):
+            connector.assumptions.append(f"Column {name} exists; else drop columns.trace_context.")
+            return name
+        return name if self._types.knows(name) else None
 
     def _type_of(self, column: str, usual: str, allowed: tuple[str, ...]) -> str:
         if self._outbox.message_prefix:  # no member of a message is required
@@ -250,9 +263,6 @@ class RouterTranslation:
         if "expand_json" in settings:
             names = f"{router}field.name.adjustment.mode"
             connector.reject_unless(names, ("none",), "bridge keeps the names of members")
-        if connector.ignore(f"{router}tracing.*"):
-            what = "The worker has no OpenTelemetry agent, which would add trace headers."
-            connector.assumptions.append(what)
         connector.ignore(f"{router}*")  # the router has no further option that changes records
 
     def _columns(self, settings: dict[str, Any]) -> dict[str, Any]:
@@ -273,4 +283,6 @@ class RouterTranslation:
         }
         if settings.get("payload_type", "").startswith("bytea"):
             columns["payload_format"] = "bytes"
+        if self._trace:
+            columns["trace_context"] = source(self._trace)
         return columns | ({"timestamp": source(self._time)} if self._time else {})

@@ -10,6 +10,7 @@ __all__ = ["Transforms"]
 
 _ROUTER: Final = "io.debezium.transforms.outbox.EventRouter"
 _MESSAGE_DECODER: Final = ".DecodeLogicalDecodingMessageContent"
+_TRACER: Final = "io.debezium.transforms.tracing.ActivateTracingSpan"
 _HEARTBEATS: Final = re.compile(r"\^?__debezium-heartbeat[^|]*")
 
 
@@ -19,6 +20,7 @@ class Transforms:
     Attributes:
         router: the prefix of the outbox router's options, such as ``transforms.outbox.``.
         decoder: that of the transform which passes logical decoding messages to it, if any.
+        tracer: that of a separate transform which reads the span context, if any.
     """
 
     def __init__(self, connector: Connector) -> None:
@@ -34,6 +36,7 @@ class Transforms:
         self._before = self._chain[: self._chain.index(self.router)]
         decoders = (one for one in self._before if self._type(one).endswith(_MESSAGE_DECODER))
         self.decoder = next(decoders, None)
+        self.tracer = next((one for one in self._chain if self._type(one) == _TRACER), None)
 
     def check(self, source: str) -> None:
         """Reject the transforms that touch events. `source` ends the name of their first topic."""
@@ -42,7 +45,7 @@ class Transforms:
             is_routed = prefix != self.router and prefix not in self._before
             applies = self._applies(prefix, None if is_routed else source)
             if prefix not in (self.router, self.decoder):
-                if applies is not False:
+                if applies is not False and prefix != self.tracer:
                     connector.reject(f"{prefix}type", "bridge does not apply this transform")
                 connector.ignore(f"{prefix}*")
             elif not applies:

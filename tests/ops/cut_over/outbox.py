@@ -23,7 +23,10 @@ PARTITIONS = 2
 _TABLE = """CREATE TABLE outbox (id {id} PRIMARY KEY, aggregatetype varchar(255) NOT NULL,
   aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload {payload},
   n bigint NOT NULL UNIQUE)"""
-_INSERT = text("INSERT INTO outbox VALUES (:id, 'order', :aggregate, 'changed', :payload, :n)")
+_INSERT = text(
+    "INSERT INTO outbox (id, aggregatetype, aggregateid, type, payload, n) "
+    "VALUES (:id, 'order', :aggregate, 'changed', :payload, :n)"
+)
 _DELETE = text("DELETE FROM outbox WHERE id = :id")
 
 
