@@ -5,7 +5,7 @@ ARG MYSQLCLIENT=0
 
 FROM ${BASE} AS build
 # Database drivers to include; see [project.optional-dependencies] in pyproject.toml.
-ARG EXTRAS=avro,postgres,mysql,cassandra,django,mongodb,dynamodb,s3,msk
+ARG EXTRAS=avro,postgres,mysql,cassandra,django,mongodb,dynamodb,s3,msk,opentelemetry
 WORKDIR /src
 COPY pyproject.toml constraints.txt README.md LICENSE ./
 COPY schemas schemas

@@ -46,7 +46,7 @@ $(VENV)/.made: | python
 	$(BIN)/python -m pip install -q --upgrade 'pip>=25.1'
 	touch $@
 
-WANTED := -e '.[avro,cassandra,dynamodb,mongodb,mysql,postgres,s3]' --group dev
+WANTED := -e '.[avro,cassandra,dynamodb,mongodb,mysql,opentelemetry,postgres,s3]' --group dev
 
 # Versions are pinned: warnings fail tests and new rules fail `lint`, so a dependency's next release
 # could fail a commit that has passed.

@@ -94,6 +94,7 @@ nav:
       - modelling.md
       - read-models.md
       - django.md
+      - how-to/traces.md
   - Operations:
       - operations/deploy.md
       - operations/secure.md
@@ -126,6 +127,7 @@ nav:
       - api/bridge.config.md
       - api/bridge.alembic.md
       - api/bridge.django.md
+      - api/bridge.opentelemetry.md
   - Development:
       - development/README.md
       - development/internals.md

@@ -23,13 +23,13 @@ __all__ = [
 ]
 
 LAYERS: tuple[frozenset[str], ...] = (
-    frozenset({"compat", "documents", "errors", "redact", "retry"}),
+    frozenset({"compat", "documents", "errors", "redact", "retry", "span_hooks"}),
     frozenset({"core"}),
     frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),
     frozenset({"journals", "kafka"}),
     frozenset({"relay", "projections"}),
-    frozenset({"alembic", "ops", "testing"}),
+    frozenset({"alembic", "opentelemetry", "ops", "testing"}),
     frozenset({"demo", "service"}),
     frozenset({"cli"}),
     frozenset({"__main__", "django"}),
@@ -53,6 +53,7 @@ ENTRY_MODULES = (
     "bridge.kafka.memory.open_transactions",
     "bridge.projections",
     "bridge.alembic",
+    "bridge.opentelemetry",
     "bridge.testing",
     "bridge.django",
     "bridge.django.apps",

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from uuid import UUID
 
+from bridge import span_hooks
 from bridge.errors import ConfigError
 from bridge.writer.encoding import EventFields, EventRow, check_append, encode_events, wall_clock_ms
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
@@ -59,7 +60,8 @@ def append(
     persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
     table = table_of("append", target, schema)
-    return _append(persistence_id, encoded, expected_sequence_nr, table, counted=counted)
+    with span_hooks.append(persistence_id, encoded):
+        return _append(persistence_id, encoded, expected_sequence_nr, table, counted=counted)
 
 
 async def append_async(
@@ -76,7 +78,8 @@ async def append_async(
     persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
     store = partial(_append, persistence_id, encoded, expected_sequence_nr, counted=counted)
-    return await run_async("append", target, schema, store)
+    with span_hooks.append(persistence_id, encoded):
+        return await run_async("append", target, schema, store)
 
 
 def _append(

@@ -15,6 +15,7 @@ from pymongo.read_concern import ReadConcern
 from pymongo.read_preferences import ReadPreference
 from pymongo.write_concern import WriteConcern
 
+from bridge import span_hooks
 from bridge.errors import ConfigError, UnavailableError
 from bridge.writer.encoding import EventFields, check_append, encode_events, wall_clock_ms
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
@@ -60,13 +61,14 @@ def append(
         )
     journal = _Journal(target, persistence_id, session)
     try:
-        head = journal.head()
-        expected = head if expected_sequence_nr is None else expected_sequence_nr
-        if head != expected:
-            raise SequenceConflictError(persistence_id, expected=expected, found=head)
-        if encoded:
-            journal.store(encoded, head + 1, now_ms())
-        return head + len(encoded)
+        with span_hooks.append(persistence_id, encoded):
+            head = journal.head()
+            expected = head if expected_sequence_nr is None else expected_sequence_nr
+            if head != expected:
+                raise SequenceConflictError(persistence_id, expected=expected, found=head)
+            if encoded:
+                journal.store(encoded, head + 1, now_ms())
+            return head + len(encoded)
     except PyMongoError as e:
         if journal.in_transaction:
             raise

@@ -19,6 +19,7 @@ _API = {
     "bridge.errors": (),
     "bridge.config": (),
     "bridge.alembic": (),
+    "bridge.opentelemetry": (),
     "bridge.django": ("testing",),
 }
 """Public module → its public submodules."""

@@ -20,6 +20,7 @@ _TOOLS = (
     "asyncpg",
     "hypothesis",
     "jsonschema",
+    "opentelemetry-distro",
     "pytest",
     "pytest-timeout",
     "pytest-xdist",
@@ -39,6 +40,7 @@ _LIBRARY_TESTS = (
     "tests/projections/stores",
     "tests/service",
     "--ignore=tests/service/test_backends.py",  # needs moto, and SQLAlchemy 2.1 for its writer
+    "tests/tracing/test_spans.py",
     "tests/writer/test_cassandra.py",
     "tests/writer/test_mongodb.py",
 )

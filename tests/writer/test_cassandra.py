@@ -16,6 +16,7 @@ from bridge.writer import Event, InvalidEventError, SequenceConflictError
 from bridge.writer.cassandra import append
 from tests.journals.cassandra.subject import BridgeSubject
 from tests.services.cassandra import CassandraServer
+from tests.tracing.recording import recorded_spans
 
 pytestmark = pytest.mark.timeout(400)  # a node may have to start first, on a busy machine
 
@@ -143,3 +144,10 @@ def test_a_uuid_is_stored_as_its_string(session: Session) -> None:
     pid = uuid4()
     append(session, pid, [_event()], expected_sequence_nr=0)
     assert _numbers(session, str(pid)) == [1]
+
+
+def test_a_traced_append_stores_its_context(session: Session) -> None:
+    with recorded_spans() as spans:
+        append(session, "traced", [_event()], expected_sequence_nr=0)
+    [row] = session.execute("SELECT metadata FROM bridge_events WHERE persistence_id = 'traced'")
+    assert dict(row.metadata) == spans.appended()

@@ -12,6 +12,7 @@ from bridge.writer import Event, InvalidEventError, SequenceConflictError
 from bridge.writer.dynamodb import EVENTS_MAX, append
 from tests.journals.dynamodb.subject import BridgeSubject
 from tests.services.dynamodb import DynamodbServer
+from tests.tracing.recording import recorded_spans
 
 
 @pytest.fixture(scope="module")
@@ -151,3 +152,10 @@ def test_a_uuid_is_stored_as_its_string(journal: BridgeSubject) -> None:
     pid = uuid4()
     append(journal.client, pid, [_event()], expected_sequence_nr=0, table=journal.table.name)
     assert [row.sequence_nr for row in _events(journal, str(pid))] == [1]
+
+
+def test_a_traced_append_stores_its_context(journal: BridgeSubject) -> None:
+    with recorded_spans() as spans:
+        _append(journal, "traced", [_event()])
+    [row] = _events(journal, "traced")
+    assert dict(row.metadata) == spans.appended()

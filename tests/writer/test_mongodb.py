@@ -18,6 +18,7 @@ from bridge.writer.mongodb import append
 from tests.contracts.journal_subject import Reading
 from tests.journals.mongodb.subject import BridgeSubject
 from tests.services.mongodb import MongodbServer
+from tests.tracing.recording import recorded_spans
 
 pytestmark = pytest.mark.timeout(1_800)  # the server may have to be installed first
 
@@ -133,3 +134,10 @@ def test_a_uuid_is_stored_as_its_string(database: Database[dict[str, Any]]) -> N
     pid = uuid4()
     append(database, pid, [_event()], expected_sequence_nr=0)
     assert _numbers(database, str(pid)) == [1]
+
+
+def test_a_traced_append_stores_its_context(database: Database[dict[str, Any]]) -> None:
+    with recorded_spans() as spans:
+        append(database, "traced", [_event()], expected_sequence_nr=0)
+    [event] = database["bridge_events"].find_one({"persistence_id": "traced"})["events"]
+    assert {one["name"]: one["value"] for one in event["metadata"]} == spans.appended()

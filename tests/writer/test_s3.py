@@ -19,6 +19,7 @@ from tests.journals.requests import Send, intercepted, refused
 from tests.journals.s3.subject import S3Subject
 from tests.logs.capture import capture_logs
 from tests.services.s3 import S3Server
+from tests.tracing.recording import recorded_spans
 from tests.waiting import wait_until
 
 
@@ -140,3 +141,10 @@ def test_a_uuid_is_stored_as_its_string(journal: S3Subject) -> None:
     pid = uuid4()
     journal.append(pid, 1, 0)
     assert keys(Reading(journal).poll()) == [(str(pid), 1)]
+
+
+def test_a_traced_append_stores_its_context(journal: S3Subject) -> None:
+    with recorded_spans() as spans:
+        journal.append("a", 1)
+    [row] = Reading(journal).poll()
+    assert dict(row.metadata) == spans.appended()

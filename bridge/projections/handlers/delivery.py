@@ -6,6 +6,7 @@ from functools import partial
 from heapq import heappop, heappush
 from typing import Any
 
+from bridge import span_hooks
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers.calling import HandlerCaller, RepeatBatchError
 from bridge.projections.handlers.sessions import is_failed_flush, with_session
@@ -52,6 +53,7 @@ class Deliverer:
         on_slow: Callable[[Event], None] = lambda _: None,
     ) -> None:
         store = projection.store
+        self._name = projection.name
         self._timeout_s = None if on_reset else projection.timeout_s
         self._latest: CallTimer | None = None
         self._on_slow = on_slow
@@ -152,19 +154,20 @@ class Deliverer:
         self._latest = limit
         limit.begin(argument[0] if argument and self._in_batches else argument)
         try:
-            try:
-                if self._in_transaction:
-                    await self._caller.in_transaction(argument, tx)
-                else:
-                    await self._caller.without_transaction(argument)
-            except BaseException as e:
-                limit.end(failed=True)
-                if guarded is not None and isinstance(e, Exception) and not is_failed_flush(e):
-                    await guarded.after_handler(tx, failed=True)
-                raise
-            limit.end(failed=False)
-            if guarded is not None:
-                await guarded.after_handler(tx, failed=False)
+            with span_hooks.process(self._name, argument, _propagates):
+                try:
+                    if self._in_transaction:
+                        await self._caller.in_transaction(argument, tx)
+                    else:
+                        await self._caller.without_transaction(argument)
+                except BaseException as e:
+                    limit.end(failed=True)
+                    if guarded is not None and isinstance(e, Exception) and not is_failed_flush(e):
+                        await guarded.after_handler(tx, failed=True)
+                    raise
+                limit.end(failed=False)
+                if guarded is not None:
+                    await guarded.after_handler(tx, failed=False)
         except BaseException as e:
             if _propagates(e):
                 raise

@@ -12,6 +12,7 @@ from cassandra import ConsistencyLevel, RequestValidationException
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Session
 from cassandra.query import BatchStatement, BatchType, BoundStatement
 
+from bridge import span_hooks
 from bridge.errors import ConfigError, SetupError, UnavailableError
 from bridge.writer.cassandra.driver import DRIVER_ERRORS, bound
 from bridge.writer.cassandra.index import HOUR_MS, slot_of
@@ -65,16 +66,17 @@ def append(
         raise ConfigError("append got a session without a keyspace", "name the keyspace")
     table = _Table(target, f"{schema or target.keyspace}.bridge_events")
     try:
-        expected = expected_sequence_nr
-        if expected is None or not encoded:
-            head = table.head(persistence_id)
-            expected = head if expected is None else expected
-            if head != expected:
-                raise SequenceConflictError(persistence_id, expected=expected, found=head)
-        if encoded:
-            table.store(persistence_id, encoded, expected)
-            table.index(persistence_id, expected + len(encoded), now_ms())
-        return expected + len(encoded)
+        with span_hooks.append(persistence_id, encoded):
+            expected = expected_sequence_nr
+            if expected is None or not encoded:
+                head = table.head(persistence_id)
+                expected = head if expected is None else expected
+                if head != expected:
+                    raise SequenceConflictError(persistence_id, expected=expected, found=head)
+            if encoded:
+                table.store(persistence_id, encoded, expected)
+                table.index(persistence_id, expected + len(encoded), now_ms())
+            return expected + len(encoded)
     except RequestValidationException as e:
         raise SetupError(
             f"append to {persistence_id!r}: Cassandra refuses it: {e}",

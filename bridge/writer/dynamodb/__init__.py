@@ -9,6 +9,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
+from bridge import span_hooks
 from bridge.writer.aws_errors import APPEND_AGAIN, dynamodb_errors, error_code, require_client
 from bridge.writer.dynamodb.items import Item, event_item, item_size
 from bridge.writer.encoding import check_append, encode_events, wall_clock_ms
@@ -57,7 +58,8 @@ def append(
     _check_count(persistence_id, len(encoded))
     require_client(target, "dynamodb")
     expected = expected_sequence_nr
-    with dynamodb_errors(f"append to {persistence_id!r}", APPEND_AGAIN):
+    what = f"append to {persistence_id!r}"
+    with span_hooks.append(persistence_id, encoded), dynamodb_errors(what, APPEND_AGAIN):
         if expected is None or not encoded:
             last = _last(target, table, persistence_id)
             expected = last if expected is None else expected

@@ -12,6 +12,7 @@ from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from bridge import span_hooks
 from bridge.errors import UnavailableError
 from bridge.logs import get_logger
 from bridge.writer.aws_errors import APPEND_AGAIN, require_client, s3_errors
@@ -61,16 +62,20 @@ def append(
         SetupError: `bridge init` has not created a journal there, or a permission is missing.
     """
     persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
-    body = _body(persistence_id, encode_events(persistence_id, events, now_ms))
-    require_client(target, "s3")
-    objects, name = JournalObjects(target, bucket, prefix), entity_name(persistence_id)
-    with s3_errors(f"append to {persistence_id!r}", APPEND_AGAIN):
-        last = _last(objects, name)
-        if expected_sequence_nr is not None and expected_sequence_nr != last:
-            raise SequenceConflictError(persistence_id, expected=expected_sequence_nr, found=last)
-        if events:
-            _store(objects, persistence_id, body, last)
-            _announce(objects, IndexEntry(now_ms(), name, last + len(events)))
+    encoded = encode_events(persistence_id, events, now_ms)
+    with span_hooks.append(persistence_id, encoded):
+        body = _body(persistence_id, encoded)
+        require_client(target, "s3")
+        objects, name = JournalObjects(target, bucket, prefix), entity_name(persistence_id)
+        with s3_errors(f"append to {persistence_id!r}", APPEND_AGAIN):
+            last = _last(objects, name)
+            if expected_sequence_nr is not None and expected_sequence_nr != last:
+                raise SequenceConflictError(
+                    persistence_id, expected=expected_sequence_nr, found=last
+                )
+            if events:
+                _store(objects, persistence_id, body, last)
+                _announce(objects, IndexEntry(now_ms(), name, last + len(events)))
     return last + len(events)
 
 

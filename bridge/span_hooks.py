@@ -1,0 +1,21 @@
+"""The hooks by which `bridge.opentelemetry` encloses appends and calls of handlers in spans.
+
+Patching `append` instead would miss the modules that have already imported it.
+"""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+
+__all__ = ["append", "no_span", "process"]
+
+
+def no_span(*_: object) -> AbstractContextManager[None]:
+    """Stand in for a hook while tracing is off."""
+    return nullcontext()
+
+
+append: Callable[..., AbstractContextManager[None]] = no_span
+"""Encloses the storing of encoded events, and may add to their metadata."""
+
+process: Callable[..., AbstractContextManager[None]] = no_span
+"""Encloses one call of a projection's handler."""
