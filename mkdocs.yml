@@ -100,6 +100,7 @@ nav:
       - operations/secure.md
       - operations/topics.md
       - operations/projections.md
+      - operations/replay.md
       - operations/erasure.md
       - operations/monitor.md
       - operations/verify.md

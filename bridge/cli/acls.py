@@ -34,6 +34,7 @@ __all__ = ["acls"]
     metavar="User:NAME",
     help="Principal for kafka-acls. Default: User:<sasl.username>, or else User:<app>.",
 )
+@click.option("--replay-to", metavar="TOPIC", help="Add a replay to this topic.")
 @journals_option
 @pass_state
 def acls(
@@ -41,6 +42,7 @@ def acls(
     format_: str,
     roles: "tuple[Role, ...]",
     principal: str | None,
+    replay_to: str | None,
     journal: str | None,
 ) -> None:
     """Print the Kafka ACLs that bridge needs.
@@ -52,7 +54,7 @@ def acls(
     from bridge.kafka.factory import kafka_settings  # noqa: PLC0415
 
     config = state.config
-    needed = required_acls(config, state.journals(journal), roles or ROLES)
+    needed = required_acls(config, state.journals(journal), roles or ROLES, replay_to)
     if format_ == "strimzi":
         click.echo(strimzi_acls(needed))
         return

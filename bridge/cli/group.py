@@ -23,6 +23,7 @@ from bridge.cli.project import project
 from bridge.cli.projection import projection
 from bridge.cli.projection_dlq import projection_dlq
 from bridge.cli.relay import relay
+from bridge.cli.replay import replay
 from bridge.cli.schema import schema
 from bridge.cli.state import CliState
 from bridge.cli.status import status
@@ -59,6 +60,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     verify,
     acknowledge,
     tail,
+    replay,
     cursors,
     cut_over,
     dlq,

@@ -5,10 +5,11 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import overload
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, new_row
 from bridge.core.relay.batching import Targets
-from bridge.envelope.headers import HeaderFactory, Kind
+from bridge.envelope.headers import Header, HeaderFactory, Kind
 from bridge.envelope.outbound import OutboundRecord, new_record
+from bridge.envelope.record_bytes import framed_headers
 
 __all__ = ["LazyRecords"]
 
@@ -50,6 +51,15 @@ class LazyRecords(Sequence[_OfRow]):
             for topic, partition in targets
         ]
         return map(new_record, records)
+
+    def redirected(self, topic: str, header: Header) -> "LazyRecords":
+        """Return each row's first record, for another topic and with one more header."""
+        moved = {targets: ((topic, targets[0][1]),) for targets in set(self.targets)}
+        targets, last = list(map(moved.__getitem__, self.targets)), framed_headers([header])
+        *columns, metadata, sort_keys = zip(*self.rows, strict=True)
+        rows = zip(*columns, [(*headers, header) for headers in metadata], sort_keys, strict=True)
+        framed = [headers + last for headers in self.framed_metadata] or [last] * len(self)
+        return replace(self, rows=list(map(new_row, rows)), targets=targets, framed_metadata=framed)
 
     def __len__(self) -> int:
         return len(self.rows)

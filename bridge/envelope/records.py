@@ -379,11 +379,10 @@ class RowEncoder:
                     return self._unfit(row, e)
                 partition, size = record.partition, _size_bound(record)
             if size > limit and (exact := exact_size(record)) > limit:
-                return self._unsendable(
-                    row, exact, f"topic {topic} takes max.message.bytes={facts.max_message_bytes}"
-                )
+                why = f"topic {facts.name} takes max.message.bytes={facts.max_message_bytes}"
+                return self._unsendable(row, exact, why)
             if limits_time and (refusal := facts.refusal(timestamp_ms, now_ms)):
-                return self._unsendable(row, size, f"topic {topic}: {refusal}")
+                return self._unsendable(row, size, f"topic {facts.name}: {refusal}")
             records += (record,)
             partitions += singles[partition]
             total += size

@@ -119,12 +119,18 @@ class JournalContext:
         require_no_running_relays(self.config, self.name, self.brokers)
 
     def encoder(
-        self, schema_ids: SchemaIds | None, *, names: TopicNames | None = None, late: bool = False
+        self,
+        schema_ids: SchemaIds | None,
+        *,
+        names: TopicNames | None = None,
+        late: bool = False,
+        event_times: bool = False,
     ) -> RowEncoder:
-        """Return an encoder of the relay's records, but without event times: the rows may be old.
+        """Return an encoder of the relay's records.
 
         Args:
             names, late: see `RowEncoder`.
+            event_times: obey `records.timestamp`, although a topic may refuse old rows for it.
         """
         source = self.config.source_of(self.name)
         return RowEncoder(
@@ -132,7 +138,7 @@ class JournalContext:
             source,
             late=late,
             limits=self.config.relay.page_limits.event,
-            event_times=False,
+            event_times=event_times and self.config.records_of(self.name).timestamp == "event",
             formatter=formatter_of(self.config, self.name, source, schema_ids),
         )
 

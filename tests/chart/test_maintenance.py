@@ -43,6 +43,13 @@ def test_the_job_runs_the_command_as_a_relay_would(tmp_path, args):
     assert "orders-owner" not in str(spec)
 
 
+def test_the_job_of_a_replay_has_its_own_room_for_temporary_files(tmp_path):
+    args = "replay --to search-refill --since 2026-03-01T08:00"
+    spec, _ = job("strimzi", tmp_path, {"tmpSizeLimit": "1Gi"}, args=args, tmpSizeLimit="20Gi")
+    assert spec["containers"][0]["args"] == args.split()
+    assert {"name": "tmp", "emptyDir": {"sizeLimit": "20Gi"}} in spec["volumes"]
+
+
 def test_the_job_brings_values_that_the_release_does_not_have_yet(tmp_path):
     records = {"format": "avro", "schemas": "/etc/bridge/schemas"}
     values = {

@@ -447,6 +447,18 @@ def test_the_printed_acls_are_enough_for_each_role(secured_kafka, tmp_path, app)
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("role", ["relay", "commands"])
+def test_the_printed_acls_are_enough_to_replay(secured_kafka, tmp_path, app, role):
+    shop, topic = restricted_shop(secured_kafka, tmp_path, app, "relay"), f"{app}-again"
+    shop.bridge.run("relay", "--until-caught-up")
+    denied = shop.bridge.end_of_run("replay", "--to", topic)
+    assert (denied.code, f"--replay-to {topic}" in denied.err) == (3, True), denied
+    secured_kafka.set_acls(app, shop.acls("--role", role, "--replay-to", topic))
+    assert "sent 20 events" in shop.bridge.run("replay", "--to", topic)
+    assert "sent 0 events" in shop.bridge.run("replay", "--to", topic)
+
+
+@pytest.mark.slow
 def test_a_projection_runs_without_any_acl_on_the_cursor_topic(secured_kafka, tmp_path, app):
     """Version 0.1.0 needed none."""
     shop = restricted_shop(secured_kafka, tmp_path, app, "relay")

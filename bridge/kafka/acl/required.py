@@ -3,7 +3,7 @@
 Describe is listed only where it stands alone: Read, Write and Alter imply it.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterator
 from typing import Literal, NamedTuple, get_args
 
 from bridge.config import Config
@@ -56,10 +56,14 @@ class Acl(NamedTuple):
 _CLUSTER = Resource("cluster", "kafka-cluster")
 
 
-def required_acls(config: Config, journals: Iterable[str], roles: Collection[Role]) -> list[Acl]:
+def required_acls(
+    config: Config, journals: Collection[str], roles: Collection[Role], replay_to: str | None = None
+) -> list[Acl]:
     """Return the sorted ACLs of one principal that has these roles for these journals."""
     needs = {"relay": _relay, "commands": _commands, "projections": _projections}
     found = {acl for journal in journals for role in roles for acl in needs[role](config, journal)}
+    if replay_to is not None:
+        found.update(acl for journal in journals for acl in _replay(config, journal, replay_to))
     # librdkafka looks up the coordinator of a reader's group, though it never joins.
     found.add(Acl(Resource("group", READER_GROUP), "Describe"))
     implied = {Acl(acl.resource, "Describe") for acl in found if acl.operation == "Read"}
@@ -111,6 +115,14 @@ def _commands(config: Config, journal: str) -> Iterator[Acl]:
         yield from (Acl(topic, "DescribeConfigs"), Acl(topic, "Read"))
     yield Acl(Resource("topic", parked_topic_name(config.app, journal)), "Write")  # `dlq`
     yield Acl(Resource("group", relay_group_name(config.app, journal)), "Describe")
+
+
+def _replay(config: Config, journal: str, name: str) -> Iterator[Acl]:
+    topic, id_ = Resource("topic", name), f"{config.app}--{journal}--replay--{name}"
+    if config.topics.create:
+        yield Acl(topic, "Create")
+    yield from (Acl(topic, "DescribeConfigs"), Acl(topic, "Read"), Acl(topic, "Write"))
+    yield Acl(Resource("transactionalId", id_), "Write")
 
 
 def _projections(config: Config, journal: str) -> Iterator[Acl]:

@@ -102,6 +102,10 @@ class TransactionalPublisher(ABC):
         record = OutboundRecord(*self._cursor_place, cursor, SEND_TIME, list(headers))
         return self.send([record]) or self._deliver(check) or self._commit()
 
+    def publish(self, records: Iterable[OutboundRecord]) -> Failed | None:
+        """Commit records in a transaction of their own, without a cursor."""
+        return self.begin() or self.send(records) or self._deliver(None) or self._commit()
+
     @abstractmethod
     def abort_with(
         self, records: Iterable[OutboundRecord], check: OffsetCheck | None = None

@@ -17,7 +17,7 @@ no order, and outbox rows that were purged while it ran.
 
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
@@ -47,7 +47,7 @@ from bridge.envelope.records import RowEncoder, TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.ports.verify import RowState
+from bridge.journals.ports.verify import Numbers, RowState, VerifySource
 from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.record_formats import schema_ids_of
@@ -60,14 +60,93 @@ from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.projection.spool import EventSpool, SpooledEvent
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
+from bridge.relay.shard.prefetching_journal import PrefetchingJournal
+from bridge.relay.shard.runtime import ThreadRuntime
 
-__all__ = ["JournalCut"]
+__all__ = ["JournalCut", "WholeJournal", "shown_key"]
 
 _ATTEMPTS = 5
 """Tries to use a cursor that a running relay may have outdated: by a new witness, or a purge."""
 
 _STAND_IN = STAND_IN_PREFIX.encode()
 _ANY_SIZE = 2**31 - 1
+
+
+class WholeJournal:
+    """Reads all events beside running relays. `refusal` builds an error from reason and hint."""
+
+    def __init__(self, context: JournalContext, refusal: Callable[[str, str], Exception]) -> None:
+        self._context = context
+        self._refusal = refusal
+
+    def cursor(self, shard: int) -> Cursor:
+        """Return a shard's latest cursor."""
+        cursors = {cursor.shard: cursor for cursor in cursors_in_use(self._context)}
+        for cursor in cursors.values():
+            if cursor.resharding is not None:
+                raise unfinished(self._context.name, cursor.resharding)
+        if shard not in cursors:
+            raise self._refusal(
+                f"shard {shard} has no cursor, so it is unknown which events are published",
+                "start the relay; if its cursors are lost, run `bridge cursors reanchor` first",
+            )
+        return cursors[shard]
+
+    def open_source(self, shard: int) -> tuple[Cursor, VerifySource]:
+        """Return a shard's cursor, and the verify source at that cursor."""
+        latest = partial(self.cursor, shard)
+        return open_current_source(self._context, latest(), latest, lambda one: one)
+
+    def scan_is_complete(self) -> bool:
+        """Return whether a scan finds every row. It misses outbox copies purged while it runs."""
+        can_scan = self._beginning(self.cursor(0).position) is not None
+        return can_scan and self._context.journal.install != "outbox"
+
+    def pages(
+        self, unread: Iterable[Numbers], *, scan: bool = True
+    ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
+        """Yield the rows of a scan, then of `unread`, and whether they are in commit order."""
+        with closing(PrefetchingJournal(self._context.open_reader(), ThreadRuntime())) as reader:
+            if (start := self._attach(reader)) is not None and scan:
+                for page in all_pages(reader, start, lambda: time.sleep(STALL_PAUSE_S)):
+                    yield page.rows, not isinstance(page.window, BackfillPosition)
+            for pid, first, last in unread:
+                following, more = first, True
+                while more and following <= last:
+                    rows, more = reader.read_entity(persistence_id_text(pid), following, last)
+                    if not rows:
+                        break
+                    yield rows, False
+                    following = rows[-1].sequence_nr + 1
+
+    def _attach(self, reader: JournalReader) -> Position | None:
+        """Check that the database is the cursor's; return the beginning of its commit order."""
+        cursor = self.cursor(0)
+        for attempt in count(1):
+            start = self._beginning(cursor.position)
+            try:
+                reader.attach(replace(cursor, position=start or cursor.position))
+                break
+            except OperatorError:
+                failed, cursor = cursor, self.cursor(0)
+                if cursor == failed or attempt == _ATTEMPTS:
+                    raise
+        return start
+
+    def _beginning(self, position: Position) -> Position | None:
+        """Return None for a log, which lacks its start, and has rows as they were first written."""
+        if self._context.journal.capabilities.reads_log:
+            return None
+        if self._context.journal.install is not None:
+            return BackfillPosition(by_entity=True)
+        match position:
+            case WindowPosition():
+                return WindowPosition(GENESIS)
+            case GapsPosition():
+                return GapsPosition(0)
+            case SequencePosition():
+                return SequencePosition(0)
+        return None
 
 
 class JournalCut:
@@ -87,6 +166,7 @@ class JournalCut:
         self._projection = projection
         self._context = context
         self._progress = progress
+        self._journal = WholeJournal(context, self._refusal)
         names = context.names
         self._topic_of = {tag: name for tag in projection.tags if (name := names.of_tag(tag))}
         self._logs = {tp: log for tp, log in cut.logs.items() if tp[0] in self._topic_of.values()}
@@ -109,35 +189,22 @@ class JournalCut:
                 "it is an outbox table, whose rows have no sequence numbers and may be deleted",
                 "rebuild from the topics, without --from-journal",
             )
-        for shard in range(self._cursor(0).shards):
+        for shard in range(self._journal.cursor(0).shards):
             self._add_keys(spool, shard)
         ledger = self._context.ledger()
         spool.withhold(_withheld(ledger))
         if not self._accepts_loss and (first := spool.without_start()):
-            raise self._incomplete(f"the first event that it has of an entity is {_shown(first)}")
+            raise self._incomplete(f"its first event of an entity is {shown_key(first)}")
         spool.add_later(self._later_records(spool, ledger))
         self._add_events(spool)
         if not self._accepts_loss and (unread := spool.first_unread()):
-            raise self._incomplete(f"event {_shown(unread)} was deleted while it was being read")
+            raise self._incomplete(f"event {shown_key(unread)} was deleted while it was being read")
         if problem := spool.first_problem():
             raise self._refusal(f"the published {problem}", "correct its row, and run this again")
         spool.put_in_order()
 
-    def _cursor(self, shard: int) -> Cursor:
-        cursors = {cursor.shard: cursor for cursor in cursors_in_use(self._context)}
-        for cursor in cursors.values():
-            if cursor.resharding is not None:
-                raise unfinished(self._context.name, cursor.resharding)
-        if shard not in cursors:
-            raise self._refusal(
-                f"shard {shard} has no cursor, so it is unknown which events are published",
-                "start the relay; if its cursors are lost, run `bridge cursors reanchor` first",
-            )
-        return cursors[shard]
-
     def _add_keys(self, spool: EventSpool, shard: int) -> None:
-        latest = partial(self._cursor, shard)
-        cursor, source = open_current_source(self._context, latest(), latest, lambda one: one)
+        cursor, source = self._journal.open_source(shard)
         owns, tags = Shard(shard, cursor.shards).owns, self._topic_of.keys()
         with closing(source):
             rows = with_progress(source.rows(), self._progress, f"listing {self._context.name}", 0)
@@ -170,7 +237,7 @@ class JournalCut:
             elif not self._accepts_loss and not ledger.has_lost(
                 persistence_id_text(key[0]), key[1]
             ):
-                raise self._incomplete(f"it lacks event {_shown(key)} of topic {record.topic}")
+                raise self._incomplete(f"it lacks event {shown_key(key)} of topic {record.topic}")
 
     def _spans(self) -> OffsetRanges:
         found = self._context.topics.identities(self._topic_of.values())
@@ -180,8 +247,6 @@ class JournalCut:
     def _add_events(self, spool: EventSpool) -> None:
         config, name = self._context.config, self._context.name
         with ExitStack() as stack:
-            reader = self._context.open_reader()
-            stack.callback(reader.close)
             schema_ids = schema_ids_of(config, name, read_only=True)
             if schema_ids is not None:
                 stack.callback(schema_ids.close)
@@ -198,55 +263,10 @@ class JournalCut:
                 for topic in self._topic_of.values()
             }
             done = 0
-            for rows, is_ordered in self._pages(reader, spool):
+            for rows, is_ordered in self._journal.pages(spool.unread()):
                 spool.add_events(self._encoded(rows, done if is_ordered else None, encoders))
                 done += len(rows)
                 self._progress(f"reading {name}", done, 0)
-
-    def _pages(
-        self, reader: JournalReader, spool: EventSpool
-    ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
-        """Yield rows until the spool has all, and whether they are in commit order."""
-        if (start := self._attach(reader)) is not None:
-            for page in all_pages(reader, start, lambda: time.sleep(STALL_PAUSE_S)):
-                yield page.rows, not isinstance(page.window, BackfillPosition)
-        for pid, first, last in spool.unread():
-            following, more = first, True
-            while more and following <= last:
-                rows, more = reader.read_entity(persistence_id_text(pid), following, last)
-                if not rows:
-                    break
-                yield rows, False
-                following = rows[-1].sequence_nr + 1
-
-    def _attach(self, reader: JournalReader) -> Position | None:
-        """Check that the database is the cursor's; return the beginning of its commit order."""
-        cursor = self._cursor(0)
-        for attempt in count(1):
-            start = self._beginning(cursor.position)
-            try:
-                reader.attach(replace(cursor, position=start or cursor.position))
-                break
-            except OperatorError:
-                failed, cursor = cursor, self._cursor(0)
-                if cursor == failed or attempt == _ATTEMPTS:
-                    raise
-        return start
-
-    def _beginning(self, position: Position) -> Position | None:
-        """Return None for a log, which lacks its start, and has rows as they were first written."""
-        if self._context.journal.capabilities.reads_log:
-            return None
-        if self._context.journal.install is not None:
-            return BackfillPosition(by_entity=True)
-        match position:
-            case WindowPosition():
-                return WindowPosition(GENESIS)
-            case GapsPosition():
-                return GapsPosition(0)
-            case SequencePosition():
-                return SequencePosition(0)
-        return None
 
     def _encoded(
         self, rows: Sequence[JournalRow], first: int | None, encoders: dict[str, RowEncoder]
@@ -261,7 +281,7 @@ class JournalCut:
             if topic := next(filter(None, map(self._topic_of.get, row.tags)), None):
                 by_topic[topic].append((event, row))
             elif isinstance(row, UnreadableRow) and not row.tags_known:
-                yield event._replace(problem=f"event {_shown(key)} is unreadable: {row.reason}")
+                yield event._replace(problem=f"event {shown_key(key)} is unreadable: {row.reason}")
             else:
                 yield event
         for topic, some in by_topic.items():
@@ -293,5 +313,6 @@ def _withheld(ledger: ParkedLedger) -> Iterable[tuple[bytes, int, int]]:
     yield from ((persistence_id_bytes(pid), number, number) for pid, number in ledger.discarded)
 
 
-def _shown(key: EncodedRowKey) -> str:
+def shown_key(key: EncodedRowKey) -> str:
+    """Return an event's key for a message."""
     return f"{shortened(repr(key[0].decode(errors='replace')))}/{key[1]}"

@@ -46,6 +46,17 @@ def test_a_store_without_an_order_needs_its_heads_topic(bridge):
     assert "shop--orders--heads" in bridge.but_for("journals.orders", journal, "c").call("acls")
 
 
+def test_a_replay_adds_its_topic_and_its_transactional_id(bridge):
+    usual, more = (
+        YAML(typ="safe").load(bridge.call("acls", "--format", "strimzi", *options))
+        for options in ((), ("--replay-to", "again"))
+    )
+    assert {acl["resource"]["name"]: acl["operations"] for acl in more if acl not in usual} == {
+        "again": ["Create", "DescribeConfigs", "Read", "Write"],
+        "shop--orders--replay--again": ["Write"],
+    }
+
+
 def test_the_script_names_the_principal_and_the_brokers(bridge):
     assert "kafka:9092 --add --allow-principal User:shop " in bridge.call("acls")
     assert "'User:CN=shop, O=me'" in bridge.call("acls", "--principal", "CN=shop, O=me")

@@ -1,0 +1,83 @@
+"""``bridge replay``."""
+
+import json
+from datetime import UTC, datetime
+from typing import Any
+
+import click
+
+from bridge.cli.confirmation import dry_run_option
+from bridge.cli.options import journal_option, json_option
+from bridge.cli.progress import StepProgress
+from bridge.cli.signals import DeferredInterrupt
+from bridge.cli.state import CliState, pass_state
+
+__all__ = ["replay"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
+_RESULTS = {
+    "dry_run": "would send {left} events to {topic}; nothing was changed",
+    "done": "sent {sent} events to {topic}",
+    "stopped": "stopped after {sent} events to {topic}; another run will not repeat them",
+}
+_LEFT_OUT = {
+    "already_sent": "events that the topic has already",
+    "parked": "parked events; see `bridge dlq list`",
+    "unavailable": "rows that have no sequence number, or were deleted meanwhile",
+}
+
+
+def _unix_ms(value: str) -> int:
+    time = datetime.fromisoformat(value)
+    return round(time.replace(tzinfo=time.tzinfo or UTC).timestamp() * 1000)
+
+
+@click.command()
+@journal_option
+@click.option("--to", required=True, metavar="TOPIC", help="The target topic.")
+@click.option("--since", "since_ms", type=_unix_ms, metavar="TIME", help="Only from this time on.")
+@click.option("--until", "until_ms", type=_unix_ms, metavar="TIME", help="Only before this time.")
+@click.option("--key", "keys", multiple=True, metavar="PID", help="Only this entity; repeatable.")
+@click.option("--tag", "tags", multiple=True, metavar="TAG", help="Only this tag; repeatable.")
+@dry_run_option("Count the events and change nothing.")
+@json_option
+@pass_state
+def replay(
+    state: CliState, /, journal: str | None, to: str, *, dry_run: bool, as_json: bool, **only: Any
+) -> None:
+    """Send a journal's events again, to another topic.
+
+    Relays and writers can keep running. Events that the topic has are skipped, so an interrupted
+    replay can be run again. TIME is ISO 8601, such as 2026-03-01T08:00, by default in UTC.
+    """
+    from bridge.kafka.acl.errors import AclError
+    from bridge.ops.context import JournalContext
+    from bridge.ops.replay.command import EventFilter, Replay
+    from bridge.relay.process.memory_tuning import tune_gc, tune_relay
+
+    selection = EventFilter(**{name: value for name, value in only.items() if value is not None})
+    if selection.since_ms >= selection.until_ms:
+        raise click.UsageError("--since must be before --until")
+    context = JournalContext(state.config, state.journal(journal))
+    command, result = Replay(context, to, selection), "stopped"
+    interrupt = DeferredInterrupt()
+
+    def progress(step: str, done: int, total: int) -> None:
+        interrupt.check()  # between transactions, so that the count is exact
+        view.step(step, done, total)
+
+    tune_relay()
+    tune_gc()
+    try:
+        with StepProgress() as view:
+            command.run(progress, dry_run=dry_run)
+        result = "dry_run" if dry_run else "done"
+    except AclError as e:
+        raise AclError(e.what, f"grant the ACLs that `bridge acls --replay-to {to}` prints") from e
+    finally:
+        counts = command.counts
+        shown = {"journal": context.name, "topic": to, "result": result, **counts}
+        lines = [_RESULTS[result].format(**shown, left=counts["selected"] - counts["already_sent"])]
+        lines += [f"  left out: {counts[k]} {what}" for k, what in _LEFT_OUT.items() if counts[k]]
+        click.echo(json.dumps(shown, indent=2) if as_json else "\n".join(lines))

@@ -1,0 +1,1 @@
+"""`bridge replay`: send a journal's events again, to another topic."""
