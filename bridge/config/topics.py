@@ -91,6 +91,7 @@ class Topics(TopicRouting):
         max_topics: how many tag topics the relay may create.
         config: Kafka settings of new topics, such as ``retention.ms``.
         create: whether relays create missing topics.
+        compacted: globs of the names of the topics that keep only each key's last record.
     """
 
     partitions: Partitions = 6
@@ -98,6 +99,7 @@ class Topics(TopicRouting):
     max_topics: TopicCount = 500
     config: Mapping[str, SettingValue] = {}
     create: bool = True
+    compacted: Texts = ()
 
     @field_validator("config")
     @classmethod
@@ -111,7 +113,7 @@ def _setting_problems(settings: Mapping[str, str]) -> Iterator[Violation]:
         if not _SETTING.fullmatch(name):
             yield (name,), "is not the name of a topic setting, such as retention.ms"
         elif name == "cleanup.policy" and value != "delete":
-            yield (name,), "must be delete: compaction keeps only the last event of each entity"
+            yield (name,), "must be delete: name the topics for compaction in topics.compacted"
         elif name in ("partitions", "replication.factor"):
             yield (name,), f"is not a topic setting: use topics.{name.replace('.', '_')}"
 

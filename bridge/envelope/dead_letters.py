@@ -17,7 +17,14 @@ from bridge.envelope.parked_codec import (
     request_key,
     truncate_text,
 )
-from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts, exact_size, mark_late
+from bridge.envelope.records import (
+    SEND_TIME,
+    OutboundRecord,
+    TopicFacts,
+    exact_size,
+    mark_late,
+    with_records,
+)
 from bridge.envelope.user_headers import with_user_headers
 from bridge.errors import shortened
 
@@ -105,12 +112,12 @@ class ParkingRecords:
         state = tuple(self._state(change))
         if not all(_fits(record, self._parked) for record in state):
             return row._replace(problem=_too_long(row, self._parked))
-        return _with_records(row, (*letters, *state))
+        return with_records(row, (*letters, *state))
 
     def release(self, row: Row | None, change: ParkingChange) -> Row:
         if row is None:
             row = EncodedRow(change.persistence_id, 0, (), (), 0, (), None)
-        return _with_records(row, (*row.records, *self._state(change)))
+        return with_records(row, (*row.records, *self._state(change)))
 
     def _why_no_copy(self, row: JournalRow) -> str | None:
         if isinstance(row, UnreadableRow) and row.is_partial and original_of(row) is None:
@@ -166,15 +173,6 @@ class ParkingRecords:
 
 def _fits(record: OutboundRecord, topic: TopicFacts) -> bool:
     return exact_size(record) + APPENDED_HEADER_BYTES <= topic.max_message_bytes
-
-
-def _with_records(row: Row, records: tuple[OutboundRecord, ...]) -> Row:
-    return row._replace(
-        records=records,
-        size=sum(exact_size(record) for record in records),
-        partitions=tuple((record.topic, record.partition) for record in records),
-        problem=None,
-    )
 
 
 def _too_long(row: Row, topic: TopicFacts) -> str:

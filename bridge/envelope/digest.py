@@ -33,7 +33,7 @@ def stored_digests(value: bytes | None, headers: Mapping[str, bytes | None]) -> 
     if (given := headers.get(DIGEST_HEADER)) and _DIGEST.fullmatch(given):
         payload = int.from_bytes(bytes.fromhex(given[:16].decode()), signed=True)
         return payload ^ crc32(value or b""), int(given[16:], 16)
-    return _payload_digest(value or b""), crc32(headers.get("ce_type") or b"")
+    return _payload_digest(value), crc32(headers.get("ce_type") or b"")
 
 
 def content_digest(value: bytes | None, headers: Mapping[str, bytes | None]) -> int:

@@ -81,6 +81,7 @@ class Event:
         late: the event is out of order within its entity.
         topic, partition, offset: the location of its record.
         replayed: the projection had applied it before a reset, so its side effects have happened.
+        deleted: the record is a tombstone, which deletes the entity. The payload is empty.
     """
 
     persistence_id: str
@@ -98,6 +99,7 @@ class Event:
     partition: int
     offset: int
     replayed: bool = False
+    deleted: bool = False
 
     def json(self) -> Any:
         """Parse the payload as JSON. Raises ValueError if it is not JSON."""
@@ -121,24 +123,31 @@ _MutableEvent: Any = type("_MutableEvent", (), {"__slots__": Event.__slots__})
 
 
 def decode(
-    record: InboundRecord, journal: str, decoder: PayloadDecoder = _WITHOUT_REGISTRY
+    record: InboundRecord,
+    journal: str,
+    decoder: PayloadDecoder = _WITHOUT_REGISTRY,
+    *,
+    tombstones: bool = False,
 ) -> Event:
-    """Return a record's event. Raises MalformedRecordError, which never quotes the payload."""
+    """Return a record's event. Raises MalformedRecordError, which never quotes the payload.
+
+    Args:
+        tombstones: the configuration has compacted topics, so a record may have no value.
+    """
     try:
         headers: _Headers = dict(record.headers)  # values are decoded only when they are needed
         if formatted := FORMAT_HEADER in headers:
             headers = own_headers(headers)
-        if record.key is None or (record.value is None and not formatted):
+        if record.key is None or (record.value is None and not (formatted or tombstones)):
             raise MalformedRecordError("it has no key or no value")
         try:
             source, kind, tags, number = _required(headers)
         except KeyError as e:
             raise MalformedRecordError(f"it has no header {e.args[0]}") from None
-        if formatted:
-            persistence_id = _text(headers["ce_subject"])
+        persistence_id = _text(headers["ce_subject"]) if formatted else record.key.decode()
+        if formatted and not (tombstones and record.value is None):
             payload, content_type = _payload(record.value, _decoded(headers), decoder)
         else:
-            persistence_id = record.key.decode()
             payload, media_type = record.value or b"", headers.get("content-type")
             content_type = None if media_type is None else media_type.decode()
         tags = tags or b""
@@ -156,6 +165,7 @@ def decode(
         event.late = LATE_HEADER[0] in headers
         event.topic, event.partition, event.offset = record[:3]
         event.replayed = False
+        event.deleted = record.value is None
         event.__class__ = Event
     except UnicodeDecodeError as e:
         raise MalformedRecordError("its key or a header is not UTF-8") from e

@@ -24,7 +24,15 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.envelope.user_headers import all_with_user_headers
 from bridge.errors import shortened
 
-__all__ = ["SEND_TIME", "OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
+__all__ = [
+    "SEND_TIME",
+    "OutboundRecord",
+    "RowEncoder",
+    "TopicFacts",
+    "exact_size",
+    "mark_late",
+    "with_records",
+]
 
 _BATCH_OVERHEAD = 61
 """The size of a record batch's header in Kafka's message format 2."""
@@ -342,6 +350,9 @@ class RowEncoder:
             targets.append((facts, name, singles, limit, self._event_times and facts.limits_time))
         return tuple(targets)
 
+    def _has_compacted_topic(self, row: JournalRow) -> bool:
+        return any(map(self._names.is_compacted, self._names.of_tags(row.tags)))
+
     def _encode_one(
         self, row: JournalRow, targets: _Targets, now_ms: int
     ) -> EncodedRow[OutboundRecord]:
@@ -349,7 +360,8 @@ class RowEncoder:
         if not targets:
             return _unrouted(row)
         formatter = self._formatter
-        if payload is None and not (formatter and formatter.publishes_null):
+        deletes = payload is None and self._has_compacted_topic(row)
+        if payload is None and not deletes and not (formatter and formatter.publishes_null):
             why = "its payload is NULL, which Kafka would take as a deletion"
             return self._unsendable(row, 0, why)
         size = len(payload) if payload else 0
@@ -374,7 +386,7 @@ class RowEncoder:
             record = new_record((topic, partition, key, payload, timestamp_ms, headers))
             if formatter:
                 try:
-                    record = formatter.format(row, record, len(singles))
+                    record = formatter.format(row, record, len(singles), deletes=deletes)
                 except UnencodableError as e:
                     return self._unfit(row, e)
                 partition, size = record.partition, _size_bound(record)
@@ -404,6 +416,18 @@ def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:
         for r in row.records
     )
     return row._replace(records=tuple(records))
+
+
+def with_records(
+    row: EncodedRow[OutboundRecord], records: tuple[OutboundRecord, ...]
+) -> EncodedRow[OutboundRecord]:
+    """Return a row that is sent as these records."""
+    return row._replace(
+        records=records,
+        size=sum(exact_size(record) for record in records),
+        partitions=tuple((record.topic, record.partition) for record in records),
+        problem=None,
+    )
 
 
 def exact_size(record: OutboundRecord) -> int:

@@ -12,7 +12,7 @@ from functools import lru_cache
 
 from bridge.core.model.partitioners import KeyHash, java_hash
 
-__all__ = ["TopicNames", "collision_key", "escape_tag"]
+__all__ = ["TopicNames", "collision_key", "escape_tag", "matches_any"]
 
 MAX_NAME_LENGTH = 249
 """Longest topic name a broker accepts, in characters."""
@@ -57,6 +57,11 @@ def collision_key(name: str) -> str:
     return name.replace(".", "_")
 
 
+def matches_any(name: str, globs: Sequence[str]) -> bool:
+    """Return whether a tag or a topic's name matches one of the globs."""
+    return any(fnmatchcase(name, glob) for glob in globs)
+
+
 class TopicNames:
     """Maps a journal's tags to topics.
 
@@ -69,6 +74,7 @@ class TopicNames:
         others: the app's other journals, whose topic names may overlap with this one's.
         key_hash: picks a key's partition in each of these topics.
         may_hold_foreign_records: a poller has written to them.
+        compacted: globs of the names of the compacted topics.
     """
 
     def __init__(
@@ -84,7 +90,9 @@ class TopicNames:
         others: Sequence["TopicNames"] = (),
         key_hash: KeyHash = java_hash,
         may_hold_foreign_records: bool = False,
+        compacted: Sequence[str] = (),
     ) -> None:
+        self.compacted = compacted
         self.may_hold_foreign_records = may_hold_foreign_records
         self.key_hash = key_hash
         self._others = others
@@ -107,6 +115,10 @@ class TopicNames:
         """Whether neither a topic's name nor its records show that it is this journal's."""
         return self.may_hold_foreign_records and self.matches_any_topic
 
+    def is_compacted(self, topic: str) -> bool:
+        """Return whether the configuration lets Kafka compact this tag topic."""
+        return matches_any(topic, self.compacted)
+
     def of_tags(self, tags: tuple[str, ...]) -> tuple[str, ...]:
         """Return the distinct topics of these tags in tag order, followed by ``topics.all``."""
         cacheable = sum(map(len, tags)) <= _MAX_CACHED_LENGTH
@@ -118,9 +130,7 @@ class TopicNames:
 
     def of_tag(self, tag: str) -> str | None:
         """Return the topic of a tag, or None if the tag is not relayed."""
-        if not any(fnmatchcase(tag, glob) for glob in self._include):
-            return None
-        if any(fnmatchcase(tag, glob) for glob in self._exclude):
+        if not matches_any(tag, self._include) or matches_any(tag, self._exclude):
             return None
         return self._mapping.get(tag) or self._from_template(tag)
 

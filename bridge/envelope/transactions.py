@@ -18,6 +18,7 @@ __all__ = [
     "fingerprint",
     "identity",
     "resumed_header",
+    "sequence_of",
     "source_of",
     "transaction_header",
     "transaction_of",
@@ -56,6 +57,12 @@ def transaction_of(headers: Iterable[Header]) -> TransactionId | None:
 def source_of(record: OutboundRecord) -> bytes | None:
     """Return the journal that a record names as its source, if any."""
     return _own_value(dict(record.headers), "ce_source")
+
+
+def sequence_of(record: OutboundRecord) -> int:
+    """Return the sequence number that a record names; 0 if it has none."""
+    number = _own_value(dict(record.headers), "ce_sequence") or b""
+    return int(number) if number.isdigit() else 0
 
 
 def fingerprint(record: OutboundRecord) -> int:

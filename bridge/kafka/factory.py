@@ -57,7 +57,9 @@ def kafka_topics(config: Config) -> KafkaTopics:
 def topic_defaults(config: Config) -> TopicDefaults:
     """Return the configured way to create topics."""
     topics = config.topics
-    return TopicDefaults(topics.partitions, topics.replication_factor, topics.config, topics.create)
+    return TopicDefaults(
+        topics.partitions, topics.replication_factor, topics.config, topics.create, topics.compacted
+    )
 
 
 def cursor_store(
@@ -170,6 +172,7 @@ def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) 
         others=others,
         key_hash=KEY_HASHES[topics.partitioner],
         may_hold_foreign_records=config.journals[journal].replaces_poller,
+        compacted=topics.compacted,
     )
 
 

@@ -52,6 +52,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "fenced_repeatedly": "The producer is fenced repeatedly; two relays may claim the shard.",
     "records_missing": "A partition lacks committed records that its brokers had acknowledged.",
     "restored": "Committed records that lacked their transaction marker were written again.",
+    "event_superseded": "A late event was left out of a compacted topic that has a later one.",
     "rows_out_of_the_ordinary": "Duplicate rows were dropped, or late rows were published.",
     "parked": "Events were parked or released.",
     "journal_stalled": "Reading the journal is blocked; `why` names the cause.",

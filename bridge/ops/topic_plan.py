@@ -79,7 +79,7 @@ def planned_topics(config: Config, journal: str, tags: Iterable[str]) -> list[Pl
     return [
         *(topic(name, count, defaults.compacted_settings) for name, count in compacted.items()),
         topic(dead_letter_topic_name(app, journal), defaults.partitions, letters),
-        *(topic(name, defaults.partitions, defaults.tag_settings) for name in owned),
+        *(topic(name, defaults.partitions, defaults.settings_of(name)) for name in owned),
     ]
 
 

@@ -134,6 +134,7 @@ def scope_of(config: Config, journal: str, shard: Shard) -> ShardScope:
         dead_letter_topic_name(config.app, journal),
         heads_topic_name(config.app, journal),
         _batch_limits(config),
+        compacted=config.topics.compacted,
     )
 
 

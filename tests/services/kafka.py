@@ -229,6 +229,7 @@ def kafka_properties(
         "group.initial.rebalance.delay.ms": "0",
         "group.min.session.timeout.ms": "500",
         "log.cleaner.dedupe.buffer.size": "2097152",  # else a third of the heap
+        "log.cleaner.backoff.ms": "1000",
         "metadata.max.idle.interval.ms": "0",  # else an idle one writes twice a second
         # a broker that crashed may register again only when its last session has expired
         "broker.session.timeout.ms": "4000",

@@ -1,5 +1,6 @@
 """All mutations: deliberate bugs that the simulation must find."""
 
+from tests.simulation.compaction_mutations import COMPACTION_MUTATIONS
 from tests.simulation.counting_mutations import COUNTING_MUTATIONS
 from tests.simulation.gaps_mutations import GAPS_MUTATIONS
 from tests.simulation.journal_mutations import JOURNAL_MUTATIONS
@@ -11,6 +12,7 @@ from tests.simulation.unordered_mutations import UNORDERED_MUTATIONS
 __all__ = ["MUTATIONS"]
 
 MUTATIONS = (
+    *COMPACTION_MUTATIONS,
     *COUNTING_MUTATIONS,
     *GAPS_MUTATIONS,
     *JOURNAL_MUTATIONS,

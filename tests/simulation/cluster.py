@@ -76,6 +76,24 @@ class SimBroker(MemoryBroker):
         found = self._topics[topic]
         found.facts = replace(found.facts, max_message_bytes=max_message_bytes)
 
+    def compact(self, rng: Random) -> bool:
+        """Clean each compacted partition up to some stable offset; return whether it had work.
+
+        Tombstones stay, and so do records that await recovery: no run lasts for
+        ``delete.retention.ms`` or ``min.compaction.lag.ms``.
+        """
+        removed = 0
+        for name in filter(self._topics.__contains__, self._oracle.compacted):
+            for partition in self._topics[name].partitions:
+                end = max(0, partition.stable - rng.choice((0, 0, 1, 5)))
+                kept = {r.key: r.offset for r in partition.committed() if r.offset < end}
+                for offset, (_, record) in enumerate(partition.log[:end]):
+                    is_obsolete = record is not None and kept.get(record.key) != offset
+                    if is_obsolete and not self._oracle.is_owed(name, record):
+                        partition.log[offset] = (None, None)
+                        removed += 1
+        return removed > 0
+
     def places_in_use(self) -> list[tuple[str, int]]:
         """Partitions with records of open transactions."""
         open_ = (self._written.get(id(owner.transaction), ()) for owner in self._owners.values())

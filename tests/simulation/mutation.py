@@ -32,7 +32,7 @@ class Mutation:
     def plans(self) -> Iterator[Plan]:
         """Yield the plans in which it must be found."""
         for seed in range(self.within):
-            plan = Plan.of_seed(seed).with_plain_projection().on_one_primary()
+            plan = Plan.of_seed(seed).with_plain_projection().on_one_primary().without_compaction()
             faults = (
                 plan.faults - {"prepared", "stale_leader", "other_producers"} | self.required_faults
             )

@@ -34,6 +34,7 @@ _STEPS_BETWEEN = {
     "switch_over": 300,
     "failover": 500,
     "other_producers": 12,
+    "compaction": 8,
 }
 """Mean number of steps between two faults of a kind."""
 
@@ -83,7 +84,10 @@ class Nemesis:
         self._backup: AbstractContextManager[None] | None = None
         self._backup_witnesses: set[str] = set()
         self._others = OtherProducers(
-            targets.broker, streams.of("other_producers"), SUBSCRIBED if plan.projections else ()
+            targets.broker,
+            streams.of("other_producers"),
+            SUBSCRIBED if plan.projections else (),
+            plan.compacted,
         )
 
     def inject(self, step: int) -> None:
@@ -150,6 +154,8 @@ class Nemesis:
             case "other_producers":
                 # A relay without a cursor refuses topics that hold records.
                 return len(targets.oracle.cursors) >= max(1, self._shards) and self._others.act()
+            case "compaction":
+                return targets.broker.compact(rng)
             case "rebalance":
                 for group in targets.groups[1:] if self._at_projections else targets.groups:
                     group.mix()
@@ -160,10 +166,13 @@ class Nemesis:
             case "takeover":
                 return self._take_over(rng)
             case _:
-                alive = self._alive()
-                if not alive:
-                    return False
-                self._do_to(rng.choice(alive), fault, rng)
+                return self._hit_a_process(fault, rng)
+        return True
+
+    def _hit_a_process(self, fault: str, rng: Random) -> bool:
+        if not (alive := self._alive()):
+            return False
+        self._do_to(rng.choice(alive), fault, rng)
         return True
 
     def _do_to(self, process: SimProcess, fault: str, rng: Random) -> None:

@@ -20,6 +20,7 @@ from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.journals.memory.database import StoredRow
+from bridge.kafka.memory.broker import StoredRecord
 from tests.simulation.read_model_oracle import ReadModelOracle, Rows
 
 __all__ = ["POISONED", "SUBSCRIBED", "ExpectedRow", "InvariantError", "Oracle", "topic_of"]
@@ -74,6 +75,7 @@ class Oracle:
         shards: the journal's number of shards.
         ordered: the journal's ordering puts causes before effects.
         counts_events: a row's sequence number is its position among all rows of the log.
+        compacted: the topics in which a key's last record must be its latest event.
 
     Attributes:
         failure: the first violated guarantee.
@@ -90,7 +92,9 @@ class Oracle:
         shards: int,
         ordered: bool,
         counts_events: bool = False,
+        compacted: tuple[str, ...] = (),
     ) -> None:
+        self.compacted = compacted
         self._counts_events = counts_events
         self._logged: list[int] = []  # the number of rows of each transaction in the log
         self._ordered = ordered
@@ -213,10 +217,15 @@ class Oracle:
             self._unmarked.append(decode_cursor(record.value).identity)
         if not record.topic.startswith("shop--"):
             self._counts["owed"] += 1
-            self._owed.add((record.topic, int(record.value or b"")))
+            self._owed.add((record.topic, _number_in(record)))
+
+    def is_owed(self, topic: str, record: StoredRecord) -> bool:
+        """Return whether such a record has yet to be written again."""
+        number = _number_in(record) if record.key.startswith(b"e-") else None
+        return (topic, number) in self._owed and topic not in self.rows[number].published
 
     def _commit_record(self, record: OutboundRecord) -> None:
-        row = self.rows[int(record.value or b"")]
+        row = self.rows[_number_in(record)]
         topic, partition = record.topic, record.partition
         where = f"row {row.key} in {topic}/{partition}"
         self._counts["records"] += 1
@@ -246,6 +255,9 @@ class Oracle:
         late = LATE_HEADER in record.headers
         head = self._heads.get(entity, 0)
         self.require(late or number > head, f"{where}: after sequence number {head} of its entity")
+        is_older = number < head and record.topic in self.compacted
+        self.require(not is_older, f"{where}: an older state after that of {head}")
+        self._counts["tombstones"] += record.value is None
         self.require(self._inversions or not late, f"{where}: marked late for nothing")
         self._counts["late_marked"] += late
         self._heads[entity] = max(head, number)
@@ -272,11 +284,12 @@ class Oracle:
             self.require(counted == cursor.rows, f"{counted} of {cursor.rows} rows are counted")
         if self.restored:
             return
+        self._excuse_superseded()
         for stored in self.pending.values():
             row = self.rows[number_of(stored.row)]
             if row.timeline > cursor.identity.timeline:
                 continue  # the commit was under way during a switch-over
-            if all((topic, row.number) in self._owed for topic in row.topics - row.published):
+            if all(self._awaits_marker(row, topic) for topic in row.topics - row.published):
                 continue  # it still has to appear in the end
             if Shard.of(row.key[0], self._shards) != cursor.shard or self._is_parked(*row.key):
                 continue
@@ -284,6 +297,26 @@ class Oracle:
                 not _is_covered(cursor, stored, self._places[row.number]),
                 f"the cursor {cursor.position} has passed row {row.key}, which is not published",
             )
+
+    def _excuse_superseded(self) -> None:
+        """Expect no event in a compacted topic in which a later one has overtaken it."""
+        for row in map(self.rows.__getitem__, list(self.pending) if self._inversions else ()):
+            pid, number = row.key
+            for topic in row.topics.intersection(self.compacted) - row.published:
+                partition = self._entity_partition.get((topic, pid))
+                if self._heads.get((topic, partition, pid), 0) > number:
+                    row.topics -= {topic}
+                    self._counts["superseded"] += 1
+            if row.topics == row.published:
+                del self.pending[row.number]
+
+    def _awaits_marker(self, row: ExpectedRow, topic: str) -> bool:
+        """Return whether its record lacks the marker, or that of an event that supersedes it."""
+        if (topic, row.number) in self._owed:
+            return True
+        owed = (self.rows[number].key for name, number in self._owed if name == topic)
+        may_be_late = self._inversions and topic in self.compacted
+        return may_be_late and any(key[0] == row.key[0] and key > row.key for key in owed)
 
     def _check_switch_over(self, cursor: Cursor) -> None:
         for row, last_timeline in self._lost_rows:
@@ -332,8 +365,12 @@ def _taken_from(row: ExpectedRow) -> str | None:
 
 
 def number_of(row: JournalRow) -> int:
-    """The unique number that a row carries as its payload."""
-    return int(row.payload or b"")
+    """The unique number that a row carries as its payload; a tombstone, as its type."""
+    return int(row.payload or row.event_type)
+
+
+def _number_in(record: OutboundRecord | StoredRecord) -> int:
+    return int(record.value or dict(record.headers)["ce_type"])
 
 
 def _is_covered(cursor: Cursor, stored: StoredRow, place: tuple[int, int]) -> bool:

@@ -23,9 +23,17 @@ class OtherProducers:
     Args:
         projected: the tags of projections, which stop at a record that is not an event. Their
             topics get only copies.
+        compacted: the topics that get no copies, which would be older states.
     """
 
-    def __init__(self, broker: SimBroker, rng: Random, projected: Iterable[str]) -> None:
+    def __init__(
+        self,
+        broker: SimBroker,
+        rng: Random,
+        projected: Iterable[str],
+        compacted: Iterable[str] = (),
+    ) -> None:
+        self._compacted = set(compacted)
         self._projected = set(map(topic_of, projected))
         self._broker = broker
         self._rng = rng
@@ -65,6 +73,8 @@ class OtherProducers:
 
         In the middle of a relay's transaction, that would be a reason for recovery to stop.
         """
+        if tp[0] in self._compacted:
+            return
         if (records := self._broker.committed(*tp)) and tp not in self._broker.places_in_use():
             one = self._rng.choice(records[-5:])
             copy = OutboundRecord(*tp, one.key, one.value, one.timestamp_ms, list(one.headers))

@@ -44,6 +44,7 @@ FAULTS = (
     "switch_over",
     "failover",
     "other_producers",
+    "compaction",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
@@ -57,7 +58,8 @@ _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change the guarantees or the course of a run, with their share of the plans."""
 
 _APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"} | {
-    name: f"with_{name}" for name in PROJECTION_FAULTS | SWITCH_OVERS | {"other_producers"}
+    name: f"with_{name}"
+    for name in PROJECTION_FAULTS | SWITCH_OVERS | {"other_producers", "compaction"}
 }
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
@@ -139,6 +141,16 @@ class Plan:
     def without_other_producers(self) -> "Plan":
         """Return the plan in which only the relays write to the tag topics."""
         return replace(self, faults=self.faults - {"other_producers"})
+
+    def without_compaction(self) -> "Plan":
+        """Return the plan in which the tag topics keep all their records."""
+        return replace(self, faults=self.faults - {"compaction"})
+
+    @property
+    def compacted(self) -> tuple[str, ...]:
+        """The compacted tag topics. The projections count every event of theirs."""
+        tags = "c" if self.projections else "abc"
+        return tuple(f"shop.{tag}" for tag in tags if "compaction" in self.faults)
 
     @classmethod
     def of_environment(cls, seed: int) -> "Plan":

@@ -64,6 +64,7 @@ class Relays:
         self._shards = max(1, plan.shards)
         self._late = "inversion" in plan.faults
         self._ordering = plan.ordering
+        self._compacted = plan.compacted
         self._scheduler = scheduler
         self._broker = broker
         self._coordinator = coordinator
@@ -120,6 +121,7 @@ class Relays:
             self._late,
             self._tokens,
             self._ordering,
+            self._compacted,
         )
         settings = InstanceSettings("orders", self._shards, alone=held is None, poll_ms=_POLL_MS)
         return RelayInstance(settings, membership, shards, runtime)

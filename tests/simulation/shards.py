@@ -85,6 +85,7 @@ class SimShards:
     late: bool
     tokens: Iterator[int]
     ordering: str
+    compacted: tuple[str, ...] = ()
 
     def interrupt(self) -> None:
         pass
@@ -99,7 +100,9 @@ class SimShards:
         pass
 
     def driver(self, shard: int) -> RelayDriver:
-        names = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
+        names = TopicNames(
+            app="shop", journal="orders", template="{app}.{tag}", compacted=self.compacted
+        )
         letters, copies = self.facts[LETTERS], self.ordering in UNNUMBERED
         parking = ParkingRecords("/shop/orders", letters, self.facts[PARKED], shard, copies=copies)
         machine: RelayMachine[OutboundRecord] = RelayMachine(
@@ -147,6 +150,7 @@ class SimShards:
                     *(CURSORS, PARKED, LETTERS, HEADS),
                     _LIMITS,
                     None if heads is None else heads.identity,
+                    self.compacted,
                 ),
                 self.runtime,
             ),

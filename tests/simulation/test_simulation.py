@@ -20,7 +20,7 @@ from tests.simulation.world import Result, run_plan
 
 
 def _alone(seed: int) -> Plan:
-    return Plan.of_seed(seed).without_other_producers()
+    return Plan.of_seed(seed).without_other_producers().without_compaction()
 
 
 def _plain(seed: int) -> Plan:
@@ -77,7 +77,7 @@ _ONCE_FAILED = {
         {"switch_over", "lost_marks", "unmarked"},
     ),
     "a new shard took a sibling's cursor without a marker for a restore": (
-        Plan.of_seed(7338),
+        Plan.of_seed(7338).without_compaction(),
         {"lost_marks", "unmarked"},
     ),
     "the oracle took a commit under way at a second failover for one on the new primary": (

@@ -60,6 +60,7 @@ class World:
             shards=shards,
             ordered=plan.ordering not in BY_HEADS,
             counts_events=plan.ordering in UNNUMBERED,
+            compacted=plan.compacted,
         )
         self._broker = SimBroker(self.oracle, streams.of("markers"), self.counts)
         self._database = (CountingDatabase if plan.ordering == "counter" else SimDatabase)(

@@ -107,8 +107,10 @@ class Writers:
             self._counts["poison"] += 1
             tags, size = (*tags, POISONED), 3_000
         row = self._oracle.write((entity, number), tags, causes)
-        payload = str(row.number).encode().ljust(size)
-        tx.append(entity, number, payload=payload, tags=tags, timestamp_ms=self._time_ms())
+        content = {"payload": str(row.number).encode().ljust(size)}
+        if tags and row.topics <= set(self._plan.compacted) and row.number % 4 == 0:
+            content = {"payload": None, "event_type": str(row.number)}
+        tx.append(entity, number, **content, tags=tags, timestamp_ms=self._time_ms())
         self._counts["rows_written"] += 1
 
     def _time_ms(self) -> int:

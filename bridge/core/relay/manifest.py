@@ -64,6 +64,10 @@ class ManifestTracker:
         """Record that the producer's next records will be at these offsets or after them."""
         self._next_offsets.update(ends)
 
+    def next_offset(self, tp: _Partition) -> int:
+        """Return an offset above the start of each transaction that the shard has written there."""
+        return self._next_offsets.get(tp, 0)
+
     def manifest(
         self, transaction: TransactionId, contents: Mapping[_Partition, Contents]
     ) -> dict[_Partition, ManifestEntry]:
@@ -71,7 +75,7 @@ class ManifestTracker:
         found = dict(self._entries)
         for tp, written in contents.items():
             previous = found[tp].offset if tp in found else None
-            found[tp] = ManifestEntry(transaction, self._next_offsets.get(tp, 0), written, previous)
+            found[tp] = ManifestEntry(transaction, self.next_offset(tp), written, previous)
         return found
 
     def committed(self, manifest: Manifest, first_offsets: Mapping[_Partition, int]) -> bool:

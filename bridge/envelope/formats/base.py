@@ -74,6 +74,10 @@ class RecordFormat(ABC):
         headers = [*record.headers[:OWN_HEADERS], *encode_nul_values(last)]
         return record._replace(value=value, headers=headers)
 
+    def tombstone(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:  # noqa: ARG002
+        """Like `rewrite`, but without a value."""
+        return record
+
 
 class RawFormat(RecordFormat):
     """The payload as the value; used for rows that a `RowTransform` may have changed."""

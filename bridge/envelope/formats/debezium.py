@@ -114,11 +114,18 @@ class DebeziumFormat(RecordFormat):
         return self._with_value(row, topic, self._headers(row, last_raw_headers(row)))
 
     def rewrite(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:
-        headers = self._headers(row, record.headers)
-        is_id = self.key_converter == "string"
-        key = record.key if is_id else self.key(record.topic, row.persistence_id)
+        key, headers = self._key_and_headers(row, record)
         value, headers = self._with_value(row, record.topic, headers)
         return record._replace(key=key, value=value, headers=headers)
+
+    def tombstone(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:
+        key, headers = self._key_and_headers(row, record)
+        return record._replace(key=key, headers=headers)
+
+    def _key_and_headers(self, row: JournalRow, raw: OutboundRecord) -> tuple[bytes, list[Header]]:
+        headers = self._headers(row, raw.headers)
+        is_id = self.key_converter == "string"
+        return raw.key if is_id else self.key(raw.topic, row.persistence_id), headers
 
     def key(self, topic: str, persistence_id: str) -> bytes:
         """Return the key that the converter writes. Raises as `rewrite` does."""

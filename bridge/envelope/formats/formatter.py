@@ -53,19 +53,23 @@ class Formatter:
         self._transforms = transforms
         self._headers = HeaderFactory(source)
 
-    def format(self, stored: JournalRow, raw: OutboundRecord, partitions: int) -> OutboundRecord:
+    def format(
+        self, stored: JournalRow, raw: OutboundRecord, partitions: int, *, deletes: bool = False
+    ) -> OutboundRecord:
         """Return the record to publish for a row. Raises the errors of `RecordFormat.write`.
 
         Args:
             partitions: the partition count of the record's topic.
+            deletes: the record is a tombstone.
         """
         row, record = stored, raw
+        rewrite = self._format.tombstone if deletes else self._format.rewrite
         try:
             for transform in self._transforms:
                 row = transform(row)
             if row is not stored:
                 record = raw._replace(value=row.payload, headers=self._headers.envelope(row)[2])
-            topic, partition, key, value, timestamp_ms, headers = self._format.rewrite(row, record)
+            topic, partition, key, value, timestamp_ms, headers = rewrite(row, record)
         except (UnicodeEncodeError, ReservedHeaderError) as e:
             raise UnencodableError(f"it holds text that a record cannot hold ({e})") from e
         except RecursionError as e:

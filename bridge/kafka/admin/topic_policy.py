@@ -14,6 +14,7 @@ _TUNING = frozenset(
         "segment.bytes",
         "segment.ms",
         "min.cleanable.dirty.ratio",
+        "min.compaction.lag.ms",
         # The relay reads these back from the topic, and sends no event that they would reject.
         "message.timestamp.type",
         "message.timestamp.after.max.ms",

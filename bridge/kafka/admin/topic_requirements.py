@@ -20,7 +20,8 @@ def require_not_compacted(topic: TopicFacts) -> None:
     if "compact" in topic.cleanup_policy:
         raise SetupError(
             f"topic {topic.name} is compacted: all but the last event of each entity would be lost",
-            "set cleanup.policy=delete",
+            f"set cleanup.policy=delete; or, if each event holds its key's whole state, add "
+            f"{topic.name} to topics.compacted",
             code="topic-settings",
         )
 

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from bridge.envelope.topic_names import matches_any
+
 __all__ = [
     "COMPACTED_TOPIC_CONFIG",
     "IN_SYNC",
@@ -32,6 +34,13 @@ TAG_TOPIC_CONFIG = {
     UNCLEAN_ELECTIONS: "false",
 }
 
+_COMPACTED_TAG_TOPIC_CONFIG = {
+    "cleanup.policy": "compact",
+    "segment.ms": "604800000",  # the cleaner spares the newest segment, so that must roll
+    # The cleaner removes aborted records, which recovery needs after a missing marker.
+    "min.compaction.lag.ms": "3600000",
+}
+
 COMPACTED_TOPIC_CONFIG = {
     "cleanup.policy": "compact",
     "segment.bytes": str(16 * 1024 * 1024),
@@ -49,12 +58,14 @@ class TopicDefaults:
         replication_factor: -1 means the broker's default.
         config: the user's settings, which override bridge's and are never dropped.
         create: whether missing topics may be created at all.
+        compacted: globs of the names of the compacted tag topics.
     """
 
     partitions: int
     replication_factor: int
     config: Mapping[str, str] = field(default_factory=dict)
     create: bool = True
+    compacted: tuple[str, ...] = ()
 
     @property
     def tag_settings(self) -> dict[str, str]:
@@ -63,6 +74,15 @@ class TopicDefaults:
         if self.config.get("retention.ms", "-1") != "-1":
             del settings["segment.ms"]  # retention deletes whole segments, so they must roll
         return {**settings, **self.config}
+
+    def settings_of(self, topic: str) -> dict[str, str]:
+        """Return the settings of one tag topic."""
+        if not matches_any(topic, self.compacted):
+            return self.tag_settings
+        settings = {**TAG_TOPIC_CONFIG, **_COMPACTED_TAG_TOPIC_CONFIG}
+        if "max.compaction.lag.ms" in self.config:  # Kafka refuses a maximum below the minimum
+            del settings["min.compaction.lag.ms"]
+        return {**settings, **self.config, "cleanup.policy": "compact"}
 
     def dead_letter_settings(self, *, copies: bool) -> dict[str, str]:
         """Return those of tag topics; without retention if it holds the only `copies` of events."""

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from itertools import groupby
 from typing import TypeVar
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
@@ -101,8 +102,9 @@ class KafkaTopics:
         """Create the missing topics, by default as tag topics, and return the facts of all."""
         wanted = list(names)
         described = self._describe(wanted)
-        if missing := [name for name in wanted if name not in described]:
-            self.create(missing, self.defaults.partitions, config or self.defaults.tag_settings)
+        missing = (name for name in wanted if name not in described)
+        for settings, alike in groupby(missing, self.defaults.settings_of):
+            self.create(alike, self.defaults.partitions, config or settings)
         return self.facts(wanted)
 
     def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:
@@ -434,17 +436,18 @@ def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicF
     def number(name: str, default: int) -> int:
         return int(settings[name]) if name in settings else default
 
+    expires = settings.get("cleanup.policy") != "compact"
     return TopicFacts(
         name=description.name,
         topic_id=str(description.topic_id),
         partitions=len(description.partitions),
         max_message_bytes=number("max.message.bytes", 1_048_588),
-        retention_ms=number("retention.ms", -1),
+        retention_ms=number("retention.ms", -1) if expires else -1,
         timestamp_before_max_ms=number("message.timestamp.before.max.ms", NO_LIMIT_MS),
         timestamp_after_max_ms=number("message.timestamp.after.max.ms", NO_LIMIT_MS),
         append_time=settings.get("message.timestamp.type") == "LogAppendTime",
         cleanup_policy=settings.get("cleanup.policy", "unknown"),
-        retention_bytes=number("retention.bytes", -1),
+        retention_bytes=number("retention.bytes", -1) if expires else -1,
         replicas=_replicas(description),
         min_in_sync=number(IN_SYNC, 0) or None,
         unclean_elections=settings.get(UNCLEAN_ELECTIONS, "").lower() == "true",

@@ -33,7 +33,7 @@ _IS_PUBLISHED = f"""
 SELECT 1 FROM known WHERE pid = ?1 AND id = ?2 AND coalesce(payload, ?3) = ?3
   AND (source = {_LETTER} OR source = {_RECORD} AND topic = ?4) LIMIT 1
 """
-_NO_PAYLOAD = stored_digests(None, {})[0]
+_NO_PAYLOAD = stored_digests(b"", {})[0]
 
 
 class EventIdentity(NamedTuple):

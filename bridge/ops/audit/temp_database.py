@@ -61,9 +61,9 @@ class TempDatabase:
         except sqlite3.OperationalError as e:
             raise self._full(e) from e
 
-    def _select(self, statement: str) -> Iterator[tuple[Any, ...]]:
+    def _select(self, statement: str, values: tuple[object, ...] = ()) -> Iterator[tuple[Any, ...]]:
         try:
-            yield from self._db.execute(statement)
+            yield from self._db.execute(statement, values)
         except sqlite3.OperationalError as e:
             raise self._full(e) from e
 

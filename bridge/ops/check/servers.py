@@ -268,7 +268,13 @@ class _JournalTopics:
                     "error", self._about, problem, "recreate it with another partition count"
                 )
             results = check_tag_topic(
-                self._about, topic, settings, waiting, self._now_ms, event_times=event_times
+                self._about,
+                topic,
+                settings,
+                waiting,
+                self._now_ms,
+                event_times=event_times,
+                compacted=self._names.is_compacted(topic.name),
             )
             yield from self._with_risks(topic, results)
 
@@ -277,7 +283,7 @@ class _JournalTopics:
         if defaults.create:  # all get the same settings, so one topic tests the user's
             names = names[:1] if defaults.config else []
         for name in names:
-            yield from self._check_creation(name, defaults.partitions, defaults.tag_settings)
+            yield from self._check_creation(name, defaults.partitions, defaults.settings_of(name))
 
     def _check_names(self, wanted: set[str], limit: int) -> Iterator[CheckResult]:
         for one, other in colliding_topics([*wanted, *self._context.topics.existing()]):

@@ -77,14 +77,16 @@ def check_tag_topic(
     now_ms: int,
     *,
     event_times: bool = True,
+    compacted: bool = False,
 ) -> Iterator[CheckResult]:
     """Check the settings of a tag topic, which bridge may not have created.
 
     Args:
         waiting: the unpublished rows; None if unknown.
         event_times: records carry the event time, which the topic may reject.
+        compacted: ``topics.compacted`` names it.
     """
-    findings = list(_findings(about, facts, settings))
+    findings = [*_policy(about, facts, compacted=compacted), *_findings(about, facts, settings)]
     if event_times:
         findings += _times(about, facts, waiting, now_ms)
     elif 0 <= facts.retention_ms < _FAR_MS:
@@ -97,16 +99,24 @@ def check_tag_topic(
         yield CheckResult("ok", about, f"topic {facts.name}, {facts.partitions} partitions")
 
 
+def _policy(about: str, facts: TopicFacts, *, compacted: bool) -> Iterator[CheckResult]:
+    if not compacted:
+        try:
+            require_not_compacted(facts)
+        except SetupError as e:
+            yield result_of_error(about, e)
+    elif "compact" not in facts.cleanup_policy:
+        what = f"topic {facts.name} is in topics.compacted, but Kafka does not compact it"
+        hint = "once all relays have that setting, set cleanup.policy=compact,segment.ms=604800000"
+        yield CheckResult("warning", about, what, hint)
+
+
 def _findings(about: str, facts: TopicFacts, settings: Mapping[str, str]) -> Iterator[CheckResult]:
     topic = f"topic {facts.name}"
-    try:
-        require_not_compacted(facts)
-    except SetupError as e:
-        yield result_of_error(about, e)
     if facts.max_message_bytes < _DEFAULT_MESSAGE_BYTES:
         what = f"{topic} has max.message.bytes={facts.max_message_bytes}"
         yield CheckResult("warning", about, what, "a larger event cannot be published")
-    if settings.get("retention.bytes", "-1") != "-1":
+    if settings.get("retention.bytes", "-1") != "-1" and facts.cleanup_policy != "compact":
         what = (
             f"{topic} has retention.bytes={settings['retention.bytes']}: old events will be deleted"
         )

@@ -32,7 +32,7 @@ class PartitionState:
     Attributes:
         truncated: its first records were deleted.
         topic_truncated: those of any partition of its topic were. Old records may have been in
-            another one, if partitions were added since.
+            another one, if partitions were added since. A compacted topic counts as truncated.
         past_init: the connector has delivered everything from before `bridge init` to it.
         retained_from_ms: ``retention.ms`` has not deleted events after this time; None without it.
     """

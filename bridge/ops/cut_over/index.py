@@ -4,7 +4,7 @@ Other services may write to the same topics. A record whose id is no event of th
 theirs, or of a row that was deleted before `bridge init`.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from confluent_kafka import Message
@@ -26,7 +26,7 @@ CREATE TABLE records (
   names TEXT);
 CREATE TABLE events (
   row_index INTEGER, topic TEXT, pid BLOB, seq INTEGER, id INTEGER, part INTEGER, key INTEGER,
-  before_init INTEGER, time INTEGER);
+  before_init INTEGER, time INTEGER, is_tombstone INTEGER);
 CREATE TABLE matches (
   topic TEXT, id INTEGER, parts INTEGER, part INTEGER, off INTEGER, before_init INTEGER);
 CREATE TABLE left_to_connector (
@@ -46,6 +46,16 @@ _HAS_RECORD = "EXISTS (SELECT 1 FROM records AS r WHERE r.topic = e.topic AND r.
 _LEAVE_PUBLISHED = f"""
 INSERT OR IGNORE INTO left_to_connector
 SELECT topic, pid, seq, id FROM events AS e WHERE {_HAS_RECORD}
+"""
+_ANCHORS = f"""
+SELECT pid, max(CASE WHEN {_HAS_RECORD} THEN row_index END),
+       max(CASE WHEN is_tombstone AND key NOT IN (SELECT key FROM records WHERE topic = ?1)
+           THEN row_index END)
+FROM events AS e WHERE topic = ?1 GROUP BY pid
+"""
+_LEAVE_UNTIL = """
+INSERT OR IGNORE INTO left_to_connector
+SELECT topic, pid, seq, id FROM events WHERE topic = ? AND pid = ? AND row_index <= ?
 """
 # Older records may be from before a change of the converter or of the partition count.
 _KEEP_RECENT = """
@@ -107,6 +117,7 @@ class JournalEvent(NamedTuple):
     key: int
     before_init: bool
     time_ms: int
+    is_tombstone: bool = False
 
     def __str__(self) -> str:
         pid = self.persistence_id.decode("utf-8", "backslashreplace")
@@ -188,7 +199,7 @@ class ConnectorIndex(TempDatabase):
 
     def add_event(self, event: JournalEvent, match: Match | None) -> None:
         """Store an event of the journal, and its comparison with its record."""
-        self._rows("INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", event)
+        self._rows("INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", event)
         if match is not None:
             row = (event.topic, event.event_id, int(match.parts), *match[1:], event.before_init)
             self._rows("INSERT INTO matches VALUES (?, ?, ?, ?, ?, ?)", row)
@@ -216,6 +227,19 @@ class ConnectorIndex(TempDatabase):
     def leave(self, events: Iterable[ConnectorEvent]) -> None:
         """Leave further events to the connector."""
         self._insert("INSERT OR IGNORE INTO left_to_connector VALUES (?, ?, ?, ?)", events)
+
+    def leave_superseded(self, topic: str, may_have_state: Callable[[bytes], bool]) -> None:
+        """Leave a compacted topic's events up to their key's last record to the connector.
+
+        A key without any record needs nothing up to its last tombstone.
+
+        Args:
+            may_have_state: whether consumers may know an entity of which this index has no record.
+        """
+        self._rows("CREATE INDEX IF NOT EXISTS events_by_entity ON events (topic, pid)")
+        for pid, published, deleted in self._select(_ANCHORS, (topic,)):
+            is_deleted = deleted is not None and not may_have_state(pid)
+            self._rows(_LEAVE_UNTIL, (topic, pid, deleted if is_deleted else published))
 
     def left_to_connector(self) -> Iterator[ConnectorEvent]:
         """Return the events that the relay must not publish, by topic."""

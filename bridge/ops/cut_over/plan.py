@@ -4,6 +4,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import UnreadableRow, persistence_id_bytes
@@ -14,6 +15,7 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.logs import get_logger
 from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
+from bridge.ops.audit.tombstones import Tombstones
 from bridge.ops.audit.topics import read_messages
 from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import digest, ignored_headers
@@ -111,6 +113,8 @@ class CutOverPlan:
                 self.report.comparison = proof.report(start)
             if earlier:  # their records may be gone by now
                 index.leave(earlier.events())
+            for topic in filter(names.is_compacted, self._topics):
+                index.leave_superseded(topic, partial(self._may_have_state, topic))
             self._count_published(index)
             index.leave(list(self._decide(index, self._states(evidence, routed.keys()))))
             used = {topic for (topic, _), (_, end) in routed.items() if end}
@@ -185,7 +189,7 @@ class CutOverPlan:
 
     def _add_events(self, index: ConnectorIndex, proof: Proof, start: Cursor) -> None:
         placement, column = proof.placement, id_column(self._context)
-        copied = self._copied_by_init(start)
+        copied, tombstones = self._copied_by_init(start), Tombstones(self._context)
         for row_index, (row, is_backfill) in enumerate(rows_from(self._context, start)):
             topics = self._names.of_tags(row.tags)
             pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
@@ -199,7 +203,8 @@ class CutOverPlan:
                 )
             before_init = is_backfill if copied is None else number <= copied
             for topic in topics:
-                rest = (digest(placement.key(topic, pid)), before_init, row.timestamp_ms)
+                key = digest(placement.key(topic, pid))
+                rest = (key, before_init, row.timestamp_ms, row in tombstones)
                 partition = placement.partition(topic, pid)
                 event = JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
                 index.add_event(event, match := proof.match(row, topic, event_id))
@@ -267,6 +272,11 @@ class CutOverPlan:
                 f"make the application use unique ids, then {_REINSTALL}",
             )
 
+    def _may_have_state(self, topic: str, pid: bytes) -> bool:
+        """Return whether an earlier run has published the entity, or its record may be expired."""
+        begins = (self._spans[topic, p][0] for p in range(self._topics[topic].partitions))
+        return any(begins) or self._own.last_record(pid, topic) is not None
+
     def _count_published(self, index: ConnectorIndex) -> None:
         self.report.repetitions = index.repetitions()
         for topic, pid, number, _ in index.left_to_connector():
@@ -310,6 +320,7 @@ class CutOverPlan:
         states, now_ms = {}, time.time_ns() // 1_000_000
         truncated = {at for at in partitions if self._spans[at][0] > 0}
         truncated_topics = {topic for topic, _ in truncated}
+        truncated_topics.update(filter(self._names.is_compacted, self._topics))
         for at in partitions:
             evidence = found.get(at, PartitionEvidence())
             past_init = self._choices.past_init or evidence.last_new is not None

@@ -257,6 +257,7 @@ class JournalCut:
                 template="",
                 include=(),
                 key_hash=self._context.names.key_hash,
+                compacted=self._context.names.compacted,
             )
             encoders = {
                 topic: self._context.encoder(schema_ids, names=names(everything=topic))

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import TextIO
+from typing import NamedTuple, TextIO
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
@@ -36,6 +36,7 @@ from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_records
 from bridge.ops.context import JournalContext
+from bridge.ops.reanchor.compaction import SupersededEvents
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.reinstallation import EarlierEvents
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -49,6 +50,13 @@ _log = get_logger("bridge.relay")
 
 _PUBLISHED_UNTIL = "published-until"
 """The note with the time of the relays' last commit, which re-anchoring removes from cursors."""
+
+
+class _ComparedRow(NamedTuple):
+    row: JournalRow
+    is_backfill: bool
+    time_ms: int | None
+    missing: MissingRecords
 
 
 def tag_topics(
@@ -107,9 +115,9 @@ class TopicDiff:
         until_ms = _published_until(cursors, ledger.notes)
         self.notes = {_PUBLISHED_UNTIL: b"%d" % until_ms} if until_ms else {}
         counts = {name: facts.partitions for name, facts in topics.items()}
-        placement = Placement(context, counts, grown_topics(topics, cursors))
+        self._placement = Placement(context, counts, grown_topics(topics, cursors))
         self._retention = Retention(
-            context.brokers.settings, self._spans, placement, cut_over, until_ms
+            context.brokers.settings, self._spans, self._placement, cut_over, until_ms
         )
         _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
         self._has_time_column = context.journal.effective_layout.timestamp is not None
@@ -117,7 +125,7 @@ class TopicDiff:
             context.brokers.settings,
             self._spans,
             contents=not by_number,
-            parts=not self._has_time_column,
+            parts=not self._has_time_column or bool(context.names.compacted),
             source=context.source if cut_over else None,
         )
         self._index = TopicIndex(records)
@@ -237,6 +245,26 @@ class TopicDiff:
             raise start.refusal("none of its events after that position is in the topics")
 
     def _read_journal(self, start: Cursor) -> None:
+        keeps_numbers = self._numbers is None and not self._is_renumbered
+        with SupersededEvents(self._context, keeps_numbers=keeps_numbers) as superseded:
+            if self._context.names.compacted:
+                self._find_superseded(start, superseded)
+            for row, is_backfill, time_ms, missing in self._compared_rows(start):
+                if missing.topics and is_backfill and self._has_unknown_age(row):
+                    self._add_unknown(row, missing.topics, Difference.UNKNOWN_AGE)
+                elif missing.topics:
+                    self._add_missing(row, missing, time_ms, superseded)
+
+    def _find_superseded(self, start: Cursor, superseded: SupersededEvents) -> None:
+        names = self._context.names
+        for row, is_backfill, time_ms, missing in self._compared_rows(start):
+            for topic in filter(names.is_compacted, names.of_tags(row.tags)):
+                has_record = topic not in missing.topics
+                superseded.add(topic, row, time_ms, is_backfill=is_backfill, has_record=has_record)
+        superseded.decide(self._index, self._placement, self._retention)
+
+    def _compared_rows(self, start: Cursor) -> Iterator[_ComparedRow]:
+        """Yield the rows that are neither parked nor discarded."""
         names = self._context.names
         # A later installation's copy of an existing row has the time of `bridge init`.
         copied = self._context.journal.install == "outbox"
@@ -250,13 +278,9 @@ class TopicDiff:
                 payload = int.from_bytes(payload_digest(row.payload)[:8], signed=True)
                 for topic in names.of_tags(row.tags):
                     self._index.match_by_payload(pid, topic, row.sequence_nr, payload)
-            missing = self.row_filter.missing(row)
-            if not missing.topics or self.row_filter.is_parked(row):
-                continue
-            if is_backfill and self._has_unknown_age(row):
-                self._add_unknown(row, missing.topics, Difference.UNKNOWN_AGE)
-            else:
-                self._add_missing(row, missing, row.timestamp_ms if is_timed else None)
+            missing, time_ms = self.row_filter.missing(row), row.timestamp_ms if is_timed else None
+            if not (self.row_filter.is_parked(row) or self.row_filter.was_discarded(row)):
+                yield _ComparedRow(row, is_backfill, time_ms, missing)
 
     def _has_unknown_age(self, row: JournalRow) -> bool:
         if self._numbers is None or self._unknown_age is None:
@@ -269,13 +293,22 @@ class TopicDiff:
             pid = persistence_id_bytes(row.persistence_id)
             self._index.skip((topic, pid, row.sequence_nr) for topic in topics)
 
-    def _add_missing(self, row: JournalRow, missing: MissingRecords, time_ms: int | None) -> None:
+    def _add_missing(
+        self,
+        row: JournalRow,
+        missing: MissingRecords,
+        time_ms: int | None,
+        superseded: SupersededEvents,
+    ) -> None:
         pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
-        absent = (topic for topic in missing.topics if topic not in missing.others)
+        if doubtful := [t for t in missing.topics if superseded.is_doubtful(t, pid, number)]:
+            self._add_unknown(row, doubtful, Difference.UNKNOWN_ORDER)
+        topics = [topic for topic in missing.topics if topic not in doubtful]
+        absent = (topic for topic in topics if topic not in missing.others)
         unknown = [topic for topic in absent if self._may_have_expired(topic, pid, number, time_ms)]
         if unknown:
             self._add_unknown(row, unknown, Difference.UNKNOWN)
-        if certain := tuple(topic for topic in missing.topics if topic not in unknown):
+        if certain := tuple(topic for topic in topics if topic not in unknown):
             self.findings.add_missing(row, missing._replace(topics=certain))
 
     def _may_have_expired(self, topic: str, pid: bytes, number: int, time_ms: int | None) -> bool:

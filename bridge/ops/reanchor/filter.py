@@ -68,7 +68,7 @@ class MissingRecordFilter:
         """Return the topics that lack this event."""
         pid, number = row.persistence_id, row.sequence_nr
         topics = self._names.of_tags(row.tags)
-        if not topics or self._was_discarded(row):
+        if not topics or self.was_discarded(row):
             return _NOTHING
         key = persistence_id_bytes(pid)
         # A record from before `columns.timezone` was set has the local time as UTC.
@@ -89,7 +89,7 @@ class MissingRecordFilter:
     def _has_other_number(self, row: JournalRow, topic: str | None) -> bool:
         return self._renumbered is not None and self._renumbered.is_published(row, topic)
 
-    def _was_discarded(self, row: JournalRow) -> bool:
+    def was_discarded(self, row: JournalRow) -> bool:
         """Return whether the event was discarded. A row newer than the request reuses its
         number.
         """
@@ -110,7 +110,7 @@ class MissingRecordFilter:
             raise ValueError("a row of the journal has a source")
         lacks_topic = row.problem is not None and not self._names.routes(row.source.tags)
         if lacks_topic or (isinstance(row.source, UnreadableRow) and not row.source.tags_known):
-            is_known = self._was_discarded(row.source) or self._has_other_number(row.source, None)
+            is_known = self.was_discarded(row.source) or self._has_other_number(row.source, None)
             return None if is_known else row  # any topic may lack it
         missing = self.missing(row.source)
         if not missing.topics:

@@ -129,6 +129,15 @@ class Reanchorer(CursorReset):
                 "the later ones; `--dry-run --report FILE` lists them",
                 code="reanchor-refused",
             )
+        if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_ORDER)):
+            raise OperatorError(
+                f"journal {self._context.name}: {count} rows have no record in their compacted "
+                "topic, and nothing shows whether they are older or newer than their key's record",
+                "add `--if-unknown publish` if the table has only unpublished rows of those keys. "
+                "Otherwise add `--if-unknown skip`, and let the application write each key's "
+                "current state again; `--dry-run --report FILE` lists the keys",
+                code="reanchor-refused",
+            )
         if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN)):
             raise OperatorError(
                 f"journal {self._context.name}: {count} events have no record, but the topics' "
@@ -208,7 +217,8 @@ class Reanchorer(CursorReset):
 
     def _skips_rows(self) -> bool:
         """Return whether the operator has decided to skip rows that may be unpublished."""
-        unknown = map(self.findings.count, (Difference.UNKNOWN, Difference.UNKNOWN_AGE))
+        kinds = (Difference.UNKNOWN, Difference.UNKNOWN_AGE, Difference.UNKNOWN_ORDER)
+        unknown = map(self.findings.count, kinds)
         return self._if_unknown == "skip" and any((*unknown, self._comparison.uncertain))
 
     def _newly_lost(self) -> Iterator[LostEvent]:

@@ -88,7 +88,7 @@ class EarlierEvents(TempDatabase):
         """Yield matches, best first: the number, whether the ids agree, and if it was parked."""
         event_id = event_id_of(row, self._id_column)
         # A dead letter omits a large payload.
-        for payload, letters_only in ((row.payload or b"", False), (b"", True)):
+        for payload, letters_only in ((row.payload, False), (b"", True)):
             if (digest := self._digest(row._replace(payload=payload))) is None:
                 continue
             key = pid, digest, letters_only

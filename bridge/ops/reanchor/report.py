@@ -38,6 +38,10 @@ class Difference(Enum):
         "unknown",
         "only in the journal, but retention may have deleted their records: see --if-unknown",
     )
+    UNKNOWN_ORDER = (
+        "unknown_order",
+        "only in the journal, but their compacted topic may have a later event: see --if-unknown",
+    )
     UNKNOWN_AGE = (
         "unknown_age",
         "only in the journal, but they may predate `start: now`: see --if-unknown",

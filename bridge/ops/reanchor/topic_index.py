@@ -8,7 +8,7 @@ from typing import NamedTuple
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import TopicRecord
 
-__all__ = ["LostRecord", "Presence", "TopicIndex"]
+__all__ = ["LastRecord", "LostRecord", "Presence", "TopicIndex"]
 
 _UNKNOWN, _MATCHED, _REPLACED = range(3)
 """A record's state: not matched yet, its event is in the journal, or a different event is."""
@@ -16,7 +16,8 @@ _UNKNOWN, _MATCHED, _REPLACED = range(3)
 _TABLES = """
 CREATE TABLE found (
   pid BLOB, topic TEXT, seq INTEGER, content INTEGER, part INTEGER, off INTEGER, state INTEGER,
-  late INTEGER, payload INTEGER);
+  late INTEGER, payload INTEGER, time INTEGER);
+CREATE TABLE foreign_keys (topic TEXT, key BLOB, PRIMARY KEY (topic, key)) WITHOUT ROWID;
 CREATE TABLE event_ids (topic TEXT, id INTEGER, PRIMARY KEY (topic, id)) WITHOUT ROWID;
 CREATE TABLE skipped (
   topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (pid, topic, seq)) WITHOUT ROWID;
@@ -71,6 +72,13 @@ class Presence(Enum):
     """It holds a different event with the same sequence number."""
 
 
+class LastRecord(NamedTuple):
+    """An entity's last record in a topic."""
+
+    sequence_nr: int
+    time_ms: int | None
+
+
 class LostRecord(NamedTuple):
     """A record whose event is not in the journal."""
 
@@ -86,7 +94,7 @@ class TopicIndex(TempDatabase):
 
     Args:
         records: all committed records of the journal's topics. Of those without a sequence
-            number, only the event ids are kept.
+            number, only the keys and event ids are kept.
     """
 
     def __init__(self, records: Iterable[TopicRecord]) -> None:
@@ -94,12 +102,28 @@ class TopicIndex(TempDatabase):
         self._updates: list[tuple[int, int]] = []
         for is_foreign, group in groupby(records, key=lambda r: r.sequence_nr is None):
             if is_foreign:
-                self.add_event_ids((r.topic, r.event_id) for r in group if r.event_id is not None)
+                self._add_foreign(group)
             else:
                 self._insert(
-                    "INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, group)
+                    "INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, group)
                 )
         self._rows(_INDEX)
+
+    def _add_foreign(self, records: Iterable[TopicRecord]) -> None:
+        for one in records:
+            self._rows("INSERT OR IGNORE INTO foreign_keys VALUES (?, ?)", (one.topic, one.key))
+            if one.event_id is not None:
+                self.add_event_ids([(one.topic, one.event_id)])
+
+    def has_foreign_key(self, topic: str, key: bytes) -> bool:
+        """Return whether another producer's record has this key."""
+        query = "SELECT 1 FROM foreign_keys WHERE topic = ? AND key = ?"
+        return bool(self._rows(query, (topic, key)))
+
+    def last_record(self, pid: bytes, topic: str) -> LastRecord | None:
+        """Return an entity's last record from a relay, if it has one."""
+        query = "SELECT seq, time FROM found WHERE pid = ? AND topic = ? ORDER BY off DESC LIMIT 1"
+        return next(map(LastRecord._make, self._rows(query, (pid, topic))), None)
 
     def add_event_ids(self, ids: Iterable[tuple[str, int]]) -> None:
         """Store the topic and id digest of events that a Debezium connector has published."""
@@ -146,12 +170,10 @@ class TopicIndex(TempDatabase):
                 self._updates.append((new_state, number))
         if len(self._updates) > _UPDATE_BATCH:
             self._flush_updates()
-        if held:
+        if held or self._rows(_IS_SKIPPED, event):
             return Presence.YES
         if records:
             return Presence.OTHER
-        if self._rows(_IS_SKIPPED, event):
-            return Presence.YES
         return Presence.OVERTAKEN if self._rows(_IS_OVERTAKEN, event) else Presence.NO
 
     def matched(self) -> int:
@@ -200,4 +222,5 @@ class TopicIndex(TempDatabase):
 
 def _row(record: TopicRecord) -> tuple[object, ...]:
     topic, partition, offset, key, number, late, _, content, parts, *_ = record
-    return key, topic, number, content, partition, offset, _UNKNOWN, late, parts and parts[0]
+    payload, _, time_ms = parts or (None, None, None)
+    return key, topic, number, content, partition, offset, _UNKNOWN, late, payload, time_ms

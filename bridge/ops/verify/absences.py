@@ -1,4 +1,4 @@
-"""Explain why a published event has no record: a cut-over, retention, or nothing."""
+"""Explain why a published event has no record: a cut-over, compaction, retention, or nothing."""
 
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
@@ -7,6 +7,7 @@ from functools import cache
 from bridge.envelope.cut_over import CutOver
 from bridge.kafka.client.offsets import PartitionId
 from bridge.ops.audit.retention import Retention
+from bridge.ops.verify.compaction import Compaction
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.spill import Spill
@@ -35,7 +36,9 @@ class Absences:
         *,
         unnumbered: bool,
         never_expired: Container[EventInTopic] = (),
+        compaction: Compaction | None = None,
     ) -> None:
+        self._compaction = compaction
         self._spill = spill
         self._retention = retention
         self._cut_over = cut_over
@@ -55,6 +58,8 @@ class Absences:
         event = (topic, row.persistence_id, row.sequence_nr)
         if self._was_left_to_connector(event):
             return FindingKind.BEFORE_CUT_OVER, None
+        if self._compaction and self._compaction.has_superseded(topic, row):
+            return FindingKind.SUPERSEDED, None
         suspects = [] if event in self._never_expired else self._suspects(topic, row)
         if len(suspects) == 1:
             self._expired[at := suspects[0]] += 1

@@ -33,6 +33,7 @@ class FindingKind(Enum):
     CORRECTED = ("corrected", False, "once parked, and released from a copy unlike the row")
     UNIDENTIFIED = ("unidentified", False, "rows without a sequence number or a known identity")
     EXPIRED = ("expired", False, "no record, but retention may have deleted it")
+    SUPERSEDED = ("superseded", False, "no record, but a later event in the compacted topic")
     BEFORE_CUT_OVER = ("before_cut_over", False, "left to Debezium by `bridge cut-over`")
     FOREIGN = ("foreign", False, "records of an earlier publisher, or of other services")
 

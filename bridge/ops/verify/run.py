@@ -19,7 +19,7 @@ that were added are then read after the snapshot, which still follows their high
 This holds for each entity separately. So it also holds for a selection of entities, provided that
 all their rows are compared and their partitions are read from the start.
 
-A row without a record is not a difference if a cut-over or retention explains it
+A row without a record is not a difference if a cut-over, compaction or retention explains it
 (:mod:`bridge.ops.verify.absences`).
 """
 
@@ -45,6 +45,7 @@ from bridge.ops.audit.topics import TopicRecord, read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.verify.absences import Absences, EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets, open_at_capture
+from bridge.ops.verify.compaction import Compaction
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
 from bridge.ops.verify.receipts import ReceiptWriter
 from bridge.ops.verify.report import Example, FindingKind, Report
@@ -149,6 +150,7 @@ def compare(
             upto.cut_over,
             unnumbered=layout.sequence_nr is None,
             never_expired=never_expired,
+            compaction=Compaction(context, spill, partial(_records_since, context, upto)),
         )
         on_same = receipts.add_record if receipts else None
         comparison = Comparison(

@@ -1,12 +1,13 @@
 """The rows and records of a comparison, sorted on disk."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from bridge.journals.ports.verify import Numbers
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
 
-__all__ = ["SeenEntities", "Spill"]
+__all__ = ["Newest", "SeenEntities", "Spill"]
 
 _TABLES = """
 CREATE TABLE expected (
@@ -51,6 +52,13 @@ _EXPECTED_VALUES = ", ".join("?" * len(ExpectedRecord._fields))
 _FOUND_VALUES = ", ".join("?" * len(FoundRecord._fields))
 
 
+class Newest(NamedTuple):
+    """The highest sequence number and the latest time among some events of an entity."""
+
+    sequence_nr: int
+    time_ms: int | None
+
+
 class Spill(TempDatabase):
     """Holds the expected and actual records of a comparison on disk until it is closed."""
 
@@ -83,6 +91,21 @@ class Spill(TempDatabase):
         self._rows("CREATE INDEX IF NOT EXISTS found_by_event ON found (pid, seq)")
         key = (persistence_id, sequence_nr)
         return bool(self._rows("SELECT 1 FROM found WHERE pid = ? AND seq = ? LIMIT 1", key))
+
+    def newest_record(self, topic: int, persistence_id: bytes) -> Newest | None:
+        """Describe an entity's records in a topic; None without any."""
+        return self._newest("found", topic, persistence_id)
+
+    def newest_row(self, topic: int, persistence_id: bytes, among: Sequence[int]) -> Newest | None:
+        """Describe its expected records whose payload is unknown, or has one of these digests."""
+        condition = f"payload IS NULL OR payload IN ({', '.join(map(str, among))})"
+        return self._newest("expected", topic, persistence_id, condition)
+
+    def _newest(self, table: str, topic: int, pid: bytes, condition: str = "1") -> Newest | None:
+        self._rows(f"CREATE INDEX IF NOT EXISTS {table}_by_event ON {table} (pid, seq)")
+        query = f"SELECT max(seq), max(time) FROM {table} WHERE pid = ? AND topic = ?"
+        [(number, time_ms)] = self._rows(f"{query} AND ({condition})", (pid, topic))
+        return None if number is None else Newest(number, time_ms)
 
     def first_number_after(self, time_ms: int) -> int | None:
         """Return the lowest sequence number among the records of events after a time."""

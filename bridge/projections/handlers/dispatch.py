@@ -72,6 +72,8 @@ class PayloadParser:
         except ValidationError as e:
             problems = [self._describe(one["loc"], one["type"]) for one in e.errors()]
         # Raised outside the `except` block: pydantic's error quotes the payload.
+        if event.deleted:
+            problems = ["it is a tombstone; register a function with `on_deleted`"]
         more = ", …" if len(problems) > _PROBLEMS_SHOWN else ""
         raise HandlerMisuseError(
             f"the payload is not a valid {self.model.__name__} for {self._function}: "
@@ -105,6 +107,7 @@ class Dispatcher:
             raise ConfigError(f"Dispatcher: on_unknown is {on_unknown!r}", "choose fail or ignore")
         self._ignores_unknown = on_unknown == "ignore"
         self._routes: dict[str, _Route] = {}
+        self._deletions: _Route | None = None
 
     @overload
     def on(self, function: _F, /) -> _F: ...
@@ -134,9 +137,26 @@ class Dispatcher:
             )
         return lambda function: self._register(function, types, scope)
 
+    def on_deleted(self, function: _F, /) -> _F:
+        """Register the decorated function for all tombstones, which otherwise go by their type.
+
+        Raises:
+            ConfigError: it takes a payload, or tombstones have a function already.
+        """
+        route = _Route(function, dict(sys._getframe(1).f_locals))
+        if route.parser is not None or self._deletions is not None:
+            raise ConfigError(
+                f"{route.name} cannot get the tombstones",
+                "register one function for them, which takes the event and no payload",
+            )
+        self._deletions = route
+        return function
+
     async def __call__(self, event: Event, tx: Any = None) -> None:
         """Apply one event. Without `tx`, a plain function runs on a thread."""
-        if (route := self._routes.get(event.type)) is not None:
+        if event.deleted and self._deletions is not None:
+            await self._deletions.call(event, tx)
+        elif (route := self._routes.get(event.type)) is not None:
             await route.call(event, tx)
         elif not self._ignores_unknown:
             raise HandlerMisuseError(

@@ -40,6 +40,8 @@ from bridge.projections.stores.tables import matching
 
 __all__ = ["RESET_WAIT_S", "SqlControl", "lock_projection"]
 
+_DELETED_KEY = "bridge_deleted"
+
 _LOCK_WAIT_S: Final = 2
 """How long a worker waits for a reset before it reports that the database is busy."""
 
@@ -437,12 +439,14 @@ def _failure(row: Row[Any]) -> PartitionFailure:
 
 def _letter_row(projection: str, letter: DeadLetter) -> dict[str, object]:
     event = letter.event
+    # As metadata, since earlier releases refuse an unknown attribute.
+    flags = (REPLAYED_KEY, event.replayed), (_DELETED_KEY, event.deleted)
     attributes = {
         "type": event.type,
         "content_type": event.content_type,
         "tags": event.tags,
         "timestamp_ms": event.timestamp_ms,
-        "metadata": {**event.metadata, **({REPLAYED_KEY: "true"} if event.replayed else {})},
+        "metadata": {**event.metadata, **{key: "true" for key, is_set in flags if is_set}},
         "journal": event.journal,
         "late": event.late,
     }
@@ -464,6 +468,7 @@ def _letter(row: Row[Any]) -> DeadLetter:
     attributes = json.loads(row.attributes)
     attributes["tags"] = tuple(attributes["tags"])
     attributes["replayed"] = attributes["metadata"].pop(REPLAYED_KEY, None) is not None
+    attributes["deleted"] = attributes["metadata"].pop(_DELETED_KEY, None) is not None
     attributes["metadata"] = MappingProxyType(attributes["metadata"])
     event = Event(
         persistence_id=row.entity.decode(),

@@ -143,9 +143,10 @@ class BatchBuilder:
     ) -> tuple[list[BatchItem], tuple[int, MalformedRecordError] | None]:
         items: list[BatchItem] = []
         journal, takes = self._subscription.journal_of(key.topic), self._subscription.takes
+        tombstones = bool(self._subscription.names_of(key.topic).compacted)
         for record in records:
             try:
-                event = decode(record, journal, self._decoder)
+                event = decode(record, journal, self._decoder, tombstones=tombstones)
             except MalformedRecordError as e:
                 if not self._is_foreign(record):
                     return items, (record.offset, e)

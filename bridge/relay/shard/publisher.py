@@ -189,6 +189,7 @@ class ShardPublisher:
             cursor = self._cursors.latest()
         sibling = self._sibling() if cursor is None else None
         lost = {pid: runs[-1][1] for pid, runs in ledger.lost.items()}
+        self._recovery.late.lost = lost
         return CursorRead(cursor, parked, sibling, lost, recovered.later_witness)
 
     def _sibling(self) -> Cursor | None:
@@ -215,14 +216,15 @@ class ShardPublisher:
     ) -> Published | Failed:
         writer = self._recovery.writer
         try:
-            failure = self._recovery.ensure_no_open_transaction(effect.cursor.topics)
-            failure = failure or writer.begin()
+            if failure := self._recovery.ensure_no_open_transaction(effect.cursor.topics):
+                return failure
+            steps = self._recovery.late.without_superseded(effect.batch.steps)
+            failure = writer.begin()
         except BridgeError as e:
             return failed(e)
         if failure:
             return failure
         began_ms = self._runtime.clock_ms()
-        steps = effect.batch.steps
         sent = 0
         for chunk in _chunks(steps, self._limits.chunk_rows):
             rows = [step.row for step in chunk if step.row is not None]

@@ -92,7 +92,7 @@ class TopicCatalog:
         return f"topic {name} would exceed topics.max_topics={self._max_topics}"
 
     def usable(self, wanted: Iterable[str]) -> Mapping[str, TopicFacts | str]:
-        """Return each topic's facts, or why it is unusable; raise `SetupError` if compacted."""
+        """Return each topic's facts, or why it is unusable; raise `SetupError` for its policy."""
         missing = sorted(set(wanted) - self._facts.keys())
         if not missing:
             return self._facts
@@ -109,7 +109,7 @@ class TopicCatalog:
                     raise  # not this topic's fault, so its entities must not be parked
                 refused[name] = f"topic {name} cannot be created: {e.what}"
             else:
-                require_not_compacted(facts)
+                self._require_policy(facts)
                 self._seen(facts)
                 known = self._partitions.get(facts.topic_id, facts.partitions)
                 facts = replace(facts, partitions=known)
@@ -118,6 +118,10 @@ class TopicCatalog:
                 else:
                     self._facts[name] = facts
         return {**self._facts, **refused} if refused else self._facts
+
+    def _require_policy(self, topic: TopicFacts) -> None:
+        if not self._names.is_compacted(topic.name):
+            require_not_compacted(topic)
 
     def _moved_keys(self, topic: TopicFacts) -> str | None:
         """Check a topic at its first use. While no other is in use, a failure stops the relay."""
@@ -176,7 +180,7 @@ class TopicCatalog:
             if name in self._compacted:
                 require_compacted(facts)
             elif not name.startswith(self._internal_prefix) and self._names.routes_to(name):
-                require_not_compacted(facts)
+                self._require_policy(facts)
                 self._facts[name] = facts
         if fresh and self._take_over is not None:
             self._take_over.require_first_start()

@@ -15,6 +15,7 @@ from bridge.core.relay.missing_markers import (
 from bridge.envelope.manifest_codec import manifest_of
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import fingerprint, identity, source_of, transaction_of
+from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
 from bridge.relay.shard.transactions.scans import PartitionScanner
@@ -74,14 +75,36 @@ class LostRecordFinder:
         """Return the first record of each entry; a copy of it can only come later."""
         offsets = {tp: entry.offset for tp, entry in entries.items() if tp in self._scanner.ends}
         found = self._scanner.first(offsets, lambda one: _begins(entries[_place(one)], one.record))
+        compacted = {tp: at for tp, at in offsets.items() if tp not in found and self._compacts(tp)}
+        found |= self._visible_ends(entries, compacted)
         self.absent |= {tp: entry for tp, entry in entries.items() if tp not in found}
         return found
+
+    def _compacts(self, tp: PartitionId) -> bool:
+        return self._scope.is_compacted(tp[0]) and not self._scope.is_internal(tp[0])
+
+    def _visible_ends(
+        self, entries: Manifest, offsets: Mapping[PartitionId, int]
+    ) -> dict[PartitionId, WrittenRecord]:
+        """Return the entries' last records that are visible, in place of compacted first ones."""
+
+        def ends(one: WrittenRecord) -> bool:
+            return fingerprint(one.record) == entries[_place(one)].contents.last
+
+        found = self._scanner.first(offsets, ends)
+        invisible = self._invisible(found) if found else {}
+        return {tp: one for tp, one in found.items() if tp not in invisible}
 
     def _invisible(
         self, records: Mapping[PartitionId, WrittenRecord]
     ) -> dict[PartitionId, WrittenRecord]:
         found = self._scanner.invisible({tp: [one] for tp, one in records.items()})
-        return {tp: some[0] for tp, some in found.items() if some}
+        invisible = {tp: some[0] for tp, some in found.items() if some}
+        # A record also looks invisible if the cleaner has removed it between the two reads.
+        offsets = {tp: one.offset for tp, one in invisible.items() if self._compacts(tp)}
+        if offsets != {tp: one.offset for tp, one in self._scanner.first(offsets, bool).items()}:
+            raise outage("a partition was compacted while it was read", "no action is needed")
+        return invisible
 
     def _records(
         self, entries: Manifest, starts: Mapping[PartitionId, WrittenRecord]

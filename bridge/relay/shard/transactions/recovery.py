@@ -32,6 +32,7 @@ from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import Runtime
+from bridge.relay.shard.transactions.late_records import LateRecordFilter
 from bridge.relay.shard.transactions.lost_records import LostRecordFinder, LostRecords
 from bridge.relay.shard.transactions.open_transactions import OpenTransactions, Unsettled
 from bridge.relay.shard.transactions.rewriting import fitted, in_transactions
@@ -79,6 +80,7 @@ class TransactionRecovery:
         scanner: reads its partitions.
         guard: knows every end offset that the producer relies on.
         writer: writes the producer's transactions once `recover` has succeeded.
+        late: filters those transactions.
     """
 
     def __init__(
@@ -99,6 +101,7 @@ class TransactionRecovery:
         self._open = OpenTransactions(tails, self.scanner, scope, runtime)
         self.guard = StaleReadGuard(tails, self._open.may_begin_own)
         self.writer = TransactionWriter(publisher, tails, self.guard)
+        self.late = LateRecordFilter(tails, self.scanner, self.writer, scope, runtime)
         self._checked_topics: Sequence[TopicIdentity] = ()
         self._opened_bytes = 0
         # What one attempt has learned for the next:
@@ -304,7 +307,7 @@ class TransactionRecovery:
             absent: a deposed leader may have hidden their records. An aborted record shows the
                 partition's true end.
             copies: the committed records. Compaction removes aborted records at any time, except
-                from the newest segment, so those of state topics are aborted with a copy there.
+                from the newest segment, so in a compacted topic they are aborted with a copy there.
         """
         unconfirmed = set((absent or {}).items()) - self._confirmed_absent
         records = []

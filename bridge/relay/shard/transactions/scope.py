@@ -7,6 +7,7 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.envelope.parked_codec import is_request
 from bridge.envelope.records import OutboundRecord
+from bridge.envelope.topic_names import matches_any
 from bridge.envelope.transactions import source_of
 from bridge.kafka.client.offsets import PartitionId
 
@@ -20,6 +21,7 @@ class ShardScope:
     Attributes:
         source: the journal's ``ce_source``.
         heads: the heads topic, if it is to be recovered even before a cursor names it.
+        compacted: globs of the names of the compacted tag topics.
     """
 
     shard: Shard
@@ -30,6 +32,7 @@ class ShardScope:
     heads_topic: str
     limits: BatchLimits
     heads: TopicIdentity | None = None
+    compacted: tuple[str, ...] = ()
 
     @property
     def cursor_partition(self) -> PartitionId:
@@ -43,11 +46,14 @@ class ShardScope:
 
     def is_internal(self, topic: str) -> bool:
         """Return whether the topic is the journal's own, which no other service writes to."""
-        return topic == self.dead_letter_topic or self.is_compacted(topic)
+        state_topics = (self.cursor_topic, self.parked_topic, self.heads_topic)
+        return topic == self.dead_letter_topic or topic in state_topics
 
     def is_compacted(self, topic: str) -> bool:
-        """Return whether the topic is one of the journal's state topics."""
-        return topic in (self.cursor_topic, self.parked_topic, self.heads_topic)
+        """Return whether it is one of the journal's state topics, or a compacted tag topic."""
+        if self.is_internal(topic):
+            return topic != self.dead_letter_topic
+        return matches_any(topic, self.compacted)
 
     def may_be_own(self, record: OutboundRecord, source: bytes | None = None) -> bool:
         """Return whether a transaction of the shard may have written a record.

@@ -80,7 +80,8 @@ class Publisher(MemoryPublisher):
 class OneShard:
     """Publishes numbered events. With `old`, its cursors have format 3."""
 
-    def __init__(self, *, old=False, limits=_LIMITS):
+    def __init__(self, *, old=False, limits=_LIMITS, compacted=()):
+        self._compacted = compacted
         self.broker, self.old, self.source = Broker(), old, SOURCE
         for topic in (CURSORS, PARKED, HEADS, RED, BLUE):
             self.broker.create_topic(topic, 1, _KEPT)
@@ -99,6 +100,7 @@ class OneShard:
             clock_ms=clock.__next__, wall_ms=lambda: NOW_MS, pause=lambda _: None
         )
         scope = ShardScope(Shard(0, 1), self.source, CURSORS, PARKED, "dlq", HEADS, self._limits)
+        scope = replace(scope, compacted=self._compacted)
         store, facts = (
             MemoryCursorStore(self.broker, CURSORS, 0),
             MemoryTopics(self.broker, 1).facts,

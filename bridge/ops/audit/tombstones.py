@@ -1,0 +1,20 @@
+"""Recognize the rows that become tombstones in a compacted topic."""
+
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.envelope.digest import stored_digests
+from bridge.ops.context import JournalContext
+
+__all__ = ["Tombstones"]
+
+
+class Tombstones:
+    """A NULL payload is one. So is an empty payload, if the format follows Debezium in that."""
+
+    def __init__(self, context: JournalContext) -> None:
+        records = context.config.records_of(context.name)
+        also_empty = records.format == "debezium" and records.debezium.tombstones
+        self._payloads = (None, b"") if also_empty else (None,)
+        self.digests = [stored_digests(payload, {})[0] for payload in self._payloads]
+
+    def __contains__(self, row: JournalRow) -> bool:
+        return row.payload in self._payloads and not isinstance(row, UnreadableRow)

@@ -1,0 +1,128 @@
+"""Commands and projections on a topic that a real cleaner has compacted."""
+
+import pytest
+
+from tests.compaction.cleaner import EAGER, compact
+from tests.compaction.states import States
+from tests.integration.administration import Administrator
+from tests.integration.cleaning import clean_up
+from tests.ops.cut_over.outbox import PARTITIONS, Outbox
+
+_TRIGGER = {"ordering": "auto", "install": "outbox"}
+_ADDED = [("a", 4), ("kept", None), ("back", 3), ("new", 1)]
+
+
+def _slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
+def _publish_and_compact(states):
+    states.change(a=[1, 2, 3], kept=[1], gone=[1, 2, None], back=[1, None], same=[1, None, 2])
+    states.drain()
+    states.compact()
+
+
+def _write_more(states):
+    states.change(**{key: [n] for key, n in _ADDED})
+
+
+def test_a_lost_slot_brings_back_no_old_state(states):
+    states.start()
+    _publish_and_compact(states)
+    assert states.verified() == {"superseded": 9, "compared": 3}
+    states.lose_slot()
+    _write_more(states)
+    assert states.reanchor() == _ADDED
+    assert states.projected() == states.fold
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timed", [False, True])
+@pytest.mark.parametrize("reinstalled", [False, True])
+@pytest.mark.parametrize("journal", [{}, _TRIGGER], ids=["log", "trigger"])
+def test_a_re_anchor_adds_only_newer_events(states, journal, reinstalled, timed):
+    states.start(timed=timed, **journal)
+    _publish_and_compact(states)
+    if reinstalled:
+        states.bridge.call("uninstall", "--yes")
+    _write_more(states)
+    assert states.reanchor() == _ADDED
+    states.compact()
+    assert states.reanchor() == []
+    assert states.verified() == {"superseded": 12, "compared": 4}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timed", [False, True])
+def test_without_the_records_row_a_time_or_the_operator_decides(states, timed):
+    states.start(timed=timed)
+    states.change(a=[1])
+    states.drain()
+    states.sql("DELETE FROM outbox")
+    states.lose_slot()
+    states.change(a=[2])
+    if not timed:
+        with pytest.raises(AssertionError, match=r"older or newer[\s\S]*--if-unknown publish"):
+            states.reanchor()
+    assert states.reanchor(*() if timed else ("--if-unknown", "publish")) == [("a", 2)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timed", [False, True])
+def test_on_mysql_random_ids_show_no_order(tmp_path, logged_url, kafka, app, timed):
+    states = States(tmp_path, logged_url, kafka.bootstrap_servers, app)
+    states.start(timed=timed)
+    _publish_and_compact(states)
+    assert states.verified() == {"superseded": 9, "compared": 3}
+    states.bridge.call("uninstall", "--yes")
+    if not timed:
+        with pytest.raises(AssertionError, match="older or newer"):
+            states.reanchor()
+    assert states.reanchor(*() if timed else ("--if-unknown", "skip")) == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("journal", [{}, _slow(_TRIGGER)], ids=["log", "trigger"])
+def test_the_clean_up_deletes_superseded_rows(states, journal):
+    def move_cursors():
+        states.change(last=[1])
+        states.drain()
+
+    states.start(**journal)
+    _publish_and_compact(states)
+    states.start(delete_after_ms=0, **journal)
+    assert states.reanchor() == []  # it revokes all proofs, and compares again
+    clean_up(states, move_cursors)
+    assert states.sql("SELECT * FROM outbox WHERE aggregateid <> 'last'") == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", ["json", _slow("raw"), _slow("debezium")])
+def test_a_null_payload_is_a_deletion_in_each_format(states, name):
+    states.start(records={"format": name})
+    states.change(a=[1], b=[1])
+    states.drain()
+    assert states.projected() == {"a": 1, "b": 1}
+    states.change(a=[None])
+    states.drain()
+    assert (states.records()[-1].value, states.projected()) == (None, {"b": 1})
+    assert states.bridge.verify()["result"] == "agree"
+    assert states.reanchor() == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("ordering", ["wal", _slow("auto")])
+def test_a_cut_over_publishes_only_newer_events(tmp_path, database_url, kafka, app, ordering):
+    outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=True)
+    for setting in {**EAGER, "cleanup.policy": "compact"}.items():
+        Administrator(outbox.servers).set_topic(outbox.topic, *setting)
+    outbox.configure({"ordering": ordering}, topics={"compacted": outbox.topic})
+    old = outbox.write("aaddoo")
+    outbox.bridge.call("init")
+    outbox.connector_publishes([*old, *outbox.write("aaddg"), *outbox.write("g", empty=True)])
+    compact(outbox.servers, outbox.topic, PARTITIONS)
+    pending = [*outbox.write("an"), *outbox.write("o", empty=True)]
+    assert outbox.counts()["pending"] == len(pending)
+    own = [h for h in (dict(one.headers()) for one in outbox.consumed()) if "ce_id" in h]
+    assert sorted(h["id"].decode() for h in own) == sorted(event.id for event in pending)
+    assert outbox.bridge.verify()["result"] == "agree"
