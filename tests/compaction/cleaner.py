@@ -6,7 +6,15 @@ from tests.hostile.consumer import TopicReader
 from tests.integration.administration import Administrator
 from tests.waiting import wait_until
 
-EAGER = {"segment.ms": "200", "min.compaction.lag.ms": "0", "min.cleanable.dirty.ratio": "0"}
+LAG = "min.compaction.lag.ms"
+EAGER = {
+    LAG: "3600000",
+    "segment.ms": "200",
+    "delete.retention.ms": "0",
+    "min.cleanable.dirty.ratio": "0",
+}
+"""Only the lag holds the cleaner back, which fixes a tombstone's end when it first sees it."""
+
 COMPACTED = {"compacted": ["*"], "config": EAGER}
 """The section `topics`."""
 
@@ -26,6 +34,6 @@ def compact(servers, topic, partitions=1):
         records = list(reader.read())
         return len({one.key for one in records if one.value is not None}) == len(records)
 
-    admin.set_topic(topic, "delete.retention.ms", "0")
+    admin.set_topic(topic, LAG, "0")
     wait_until(is_compact, 120, "the topic is compacted")
-    admin.set_topic(topic, "delete.retention.ms", "86400000")
+    admin.set_topic(topic, LAG, EAGER[LAG])

@@ -44,7 +44,7 @@ def test_a_re_anchor_adds_only_newer_events(states, journal, reinstalled, timed)
     states.start(timed=timed, **journal)
     _publish_and_compact(states)
     if reinstalled:
-        states.bridge.call("uninstall", "--yes")
+        states.bridge.call("uninstall")
     _write_more(states)
     assert states.reanchor() == _ADDED
     states.compact()
@@ -74,7 +74,7 @@ def test_on_mysql_random_ids_show_no_order(tmp_path, logged_url, kafka, app, tim
     states.start(timed=timed)
     _publish_and_compact(states)
     assert states.verified() == {"superseded": 9, "compared": 3}
-    states.bridge.call("uninstall", "--yes")
+    states.bridge.call("uninstall")
     if not timed:
         with pytest.raises(AssertionError, match="older or newer"):
             states.reanchor()

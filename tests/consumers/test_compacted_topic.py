@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.compaction.cleaner import LAG
 from tests.compaction.states import States
 from tests.hostile.relays import Relay
+from tests.integration.administration import Administrator
 from tests.services.maven import ServerJars
 from tests.services.processes import ProcessRunner, scratch_folder
 from tests.waiting import wait_until
@@ -45,6 +47,8 @@ def test_both_equal_the_fold_of_the_writes(tmp_path, database_url, kafka, app):
     states.start()
     write(20)
     states.drain()
+    for setting in (("delete.retention.ms", "20000"), (LAG, "0")):  # it cleans during the kills
+        Administrator(states.servers).set_topic(states.topic, *setting)
     program = str(Path(__file__).with_name("LatestStates.java"))
     java = ["java", "-Djava.io.tmpdir=.", "-cp", f"{ServerJars('streams').folder()}/*", program]
     command = [*java, states.servers, states.topic]
