@@ -220,19 +220,20 @@ class StoreControlContract:
     ) -> None:
         async def act(one: ContractWorker, other: ContractWorker) -> None:
             await park(one, await one.claim(), letter(1, "ValueError"))
-            claim = await one.claim(key)
+            claim, stored = await one.claim(key), list[bool]()
 
             async def follow() -> bool:
                 with suppress(ConflictError):  # the batch is repeated then, too
                     async with one.store.advance(claim, 2, ()) as tx:
                         later = [letter(2, key=key)]
-                        return await one.control.add_dead_letters(tx, "totals", later)
+                        stored.append(await one.control.add_dead_letters(tx, "totals", later))
+                        return any(stored)
                 return False
 
             async with other.control.take("totals", await first_letter(other)):
                 following = asyncio.create_task(follow())
                 await _let_run(following)
-                overtook = following.done()
+            overtook = any(stored)  # on MariaDB it can, until the retry deletes its letter
             assert await following == overtook
             assert len(await one.control.waiting("totals")) == overtook
 
