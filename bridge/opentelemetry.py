@@ -124,7 +124,7 @@ def _message(event: "Event") -> dict[str, Any]:
         "messaging.message.id": f"{event.persistence_id}/{event.sequence_nr}",
         "messaging.kafka.message.key": event.persistence_id,
         "messaging.kafka.offset": event.offset,
-    }
+    } | ({"messaging.kafka.message.tombstone": True} if event.deleted else {})
 
 
 def _link(to: context.Context, attributes: Mapping[str, Any] | None = None) -> list[trace.Link]:

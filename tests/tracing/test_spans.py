@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 import tomllib
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -112,6 +113,11 @@ def test_the_spans_follow_the_conventions(spans, engine):
         "messaging.kafka.offset": 1,
         "bridge.projection": "totals",
     }
+
+
+def test_a_tombstone_is_marked(spans):
+    _apply([replace(make_events("a", _PLACED)[0], deleted=True)], handler=spans.work)
+    assert spans.named("process")[0].attributes["messaging.kafka.message.tombstone"] is True
 
 
 def test_a_batch_links_to_each_append(spans, engine):
