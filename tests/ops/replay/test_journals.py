@@ -16,7 +16,13 @@ from tests.journals.dynamodb.subject import SUBJECTS as DYNAMODB
 from tests.journals.mongodb.subject import SUBJECTS as MONGODB
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject
 from tests.journals.s3.subject import S3Subject
-from tests.ops.replay.replays import assert_equals_originals, context_of, extend_config, replay
+from tests.ops.replay.replays import (
+    assert_equals_originals,
+    context_of,
+    extend_config,
+    records,
+    replay,
+)
 from tests.projections.stores.databases import sync_engine
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1_800)]  # a server may have to be installed
@@ -119,7 +125,7 @@ def test_s3(bare_shop, object_storage):
 def _published_outbox(shop, url):
     """Publish six rows, and keep their copies. Return the journal without that setting."""
     journal = {"url": url, "layout": "debezium-outbox", "table": "outbox"}
-    journal["columns"] = {"timestamp": "at", "timestamp_format": "timestamp"}
+    journal["columns"] = {"timestamp": "at", "timestamp_format": "time"}
     with sync_engine(url).begin() as tx:
         tx.exec_driver_sql(_OUTBOX)
     shop.configure(journal=journal | {"outbox_retention_ms": -1})
@@ -159,3 +165,15 @@ def test_an_outbox_table_in_mariadb_is_replayed_from_its_copies(bare_shop, logge
     extend_config(shop, journals={"orders": journal | {"outbox_retention_ms": -1}})
     counts = replay(shop, "--dry-run", "--json").json
     assert counts["unavailable"] == 6 - counts["selected"] > 0
+
+
+def test_a_tombstone_of_a_compacted_topic_stays_one_in_any_target(bare_shop):
+    shop = bare_shop
+    shop.execute(_EVENTS.replace("payload text NOT NULL", "payload text"))
+    shop.configure(journal={"layout": "actor-ts"}, topics={"compacted": [f"{shop.app}.*"]})
+    assert shop.bridge("init").code == 0
+    shop.execute(_EVENT.format("x", 1), _EVENT.format("y", 1).replace("'[]'", "NULL"))
+    shop.relay()
+    replay(shop)
+    assert_equals_originals(shop, "a", 2)
+    assert [record[2] for record in records(shop)] == [b"[]", None]
