@@ -164,12 +164,10 @@ class Replay:
 
 def _require_supported(context: JournalContext, selection: EventFilter) -> None:
     journal = context.journal
-    needs_copies = journal.backend.name == "mysql" and not journal.effective_layout.sequence_nr
-    if journal.capabilities.numbers_events or (needs_copies and not journal.outbox_retention_ms):
+    if journal.capabilities.numbers_events:
         raise SetupError(
             f"journal {context.name} cannot be replayed: its rows have no sequence numbers",
-            "read its topics from their beginning. With `install: outbox`, `outbox_retention_ms` "
-            "keeps numbered copies for later replays",
+            "read its topics from their beginning",
             code="unsupported",
         )
     lacks_times = journal.capabilities.has_commit_order and not journal.effective_layout.timestamp

@@ -52,9 +52,7 @@ def test_wrong_options_are_refused_without_connecting(tmp_path, capsys, options,
     assert (ended.code, said in ended.err) == (2, True), ended
 
 
-@pytest.mark.parametrize(
-    ("scheme", "ordering"), [("postgresql", "wal"), ("mysql", "binlog"), ("mysql", "gaps")]
-)
+@pytest.mark.parametrize(("scheme", "ordering"), [("postgresql", "wal"), ("mysql", "binlog")])
 def test_a_table_whose_rows_cannot_be_numbered_is_refused(tmp_path, capsys, scheme, ordering):
     shop = Shop(tmp_path, "shop", f"{scheme}://db.invalid/shop", "kafka.invalid", capsys)
     shop.configure(journal={"layout": "debezium-outbox", "ordering": ordering})
@@ -89,7 +87,7 @@ def test_the_records_equal_the_originals(shop, record_format, publisher):
         shop.relay()
         assert "would send 601 events" in replay(shop, "--dry-run").out
         assert not context_of(shop).topics.facts([f"{shop.app}-again"])
-        assert replay(shop, "--json").json == {
+        assert replay(shop, "--tag", "red", "--json").json == {
             "journal": "orders",
             "topic": f"{shop.app}-again",
             "result": "done",

@@ -156,15 +156,18 @@ def test_an_outbox_table_in_postgresql_needs_no_copies(bare_shop, monkeypatch):
 
 
 @pytest.mark.parametrize("mysql_product", ["mariadb"])
-def test_an_outbox_table_in_mariadb_is_replayed_from_its_copies(bare_shop, logged_url):
+def test_an_outbox_table_in_mariadb_needs_no_copies(bare_shop, logged_url):
     shop, journal = bare_shop, _published_outbox(bare_shop, logged_url)
     replay(shop)
     assert_equals_originals(shop, "a", 6)
     extend_config(shop, journals={"orders": journal})
     purge_all(shop.config)
-    extend_config(shop, journals={"orders": journal | {"outbox_retention_ms": -1}})
-    counts = replay(shop, "--dry-run", "--json").json
-    assert counts["unavailable"] == 6 - counts["selected"] > 0
+    with sync_engine(logged_url).begin() as tx:
+        assert (
+            tx.exec_driver_sql("SELECT count(*) FROM bridge_outbox WHERE ordering > 0").scalar() < 6
+        )
+    replay(shop, to="-after")
+    assert_equals_originals(shop, "a", 6, "-after")
 
 
 def test_a_tombstone_of_a_compacted_topic_stays_one_in_any_target(bare_shop):
