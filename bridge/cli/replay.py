@@ -1,6 +1,7 @@
 """``bridge replay``."""
 
 import json
+from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Any
 
@@ -56,11 +57,12 @@ def replay(
     from bridge.ops.replay.command import EventFilter, Replay
     from bridge.relay.process.memory_tuning import tune_gc, tune_relay
 
-    selection = EventFilter(**{name: value for name, value in only.items() if value is not None})
-    if selection.since_ms >= selection.until_ms:
+    selection = EventFilter(**only)
+    if not selection.times_ms:
         raise click.UsageError("--since must be before --until")
     context = JournalContext(state.config, state.journal(journal))
-    command, result = Replay(context, to, selection), "stopped"
+    command = Replay(context, to, selection)
+    result = "stopped"
     interrupt = DeferredInterrupt()
 
     def progress(step: str, done: int, total: int) -> None:
@@ -76,8 +78,8 @@ def replay(
     except AclError as e:
         raise AclError(e.what, f"grant the ACLs that `bridge acls --replay-to {to}` prints") from e
     finally:
-        counts = command.counts
+        counts = asdict(command.counts)
         shown = {"journal": context.name, "topic": to, "result": result, **counts}
-        lines = [_RESULTS[result].format(**shown, left=counts["selected"] - counts["already_sent"])]
+        lines = [_RESULTS[result].format(**shown, left=command.counts.to_send)]
         lines += [f"  left out: {counts[k]} {what}" for k, what in _LEFT_OUT.items() if counts[k]]
         click.echo(json.dumps(shown, indent=2) if as_json else "\n".join(lines))

@@ -55,7 +55,8 @@ class LazyRecords(Sequence[_OfRow]):
     def redirected(self, topic: str, header: Header) -> "LazyRecords":
         """Return each row's first record, for another topic and with one more header."""
         moved = {targets: ((topic, targets[0][1]),) for targets in set(self.targets)}
-        targets, last = list(map(moved.__getitem__, self.targets)), framed_headers([header])
+        targets = list(map(moved.__getitem__, self.targets))
+        last = framed_headers([header])
         *columns, metadata, sort_keys = zip(*self.rows, strict=True)
         rows = zip(*columns, [(*headers, header) for headers in metadata], sort_keys, strict=True)
         framed = [headers + last for headers in self.framed_metadata] or [last] * len(self)

@@ -24,6 +24,7 @@ __all__ = [
     "Role",
     "internal_topics",
     "projection_group_name",
+    "replay_transactional_id",
     "required_acls",
     "tag_topics",
 ]
@@ -75,6 +76,11 @@ def projection_group_name(app: str, projection: str) -> str:
     return f"{app}--projection--{projection}"
 
 
+def replay_transactional_id(app: str, journal: str, topic: str) -> str:
+    """Return the id by which replays to one topic fence each other."""
+    return f"{app}--{journal}--replay--{topic}"
+
+
 def internal_topics(config: Config, journal: str) -> list[Resource]:
     """Return the internal topics of a journal's relay."""
     names = [cursor_topic_name, parked_topic_name, dead_letter_topic_name]
@@ -118,7 +124,7 @@ def _commands(config: Config, journal: str) -> Iterator[Acl]:
 
 
 def _replay(config: Config, journal: str, name: str) -> Iterator[Acl]:
-    topic, id_ = Resource("topic", name), f"{config.app}--{journal}--replay--{name}"
+    topic, id_ = Resource("topic", name), replay_transactional_id(config.app, journal, name)
     if config.topics.create:
         yield Acl(topic, "Create")
     yield from (Acl(topic, "DescribeConfigs"), Acl(topic, "Read"), Acl(topic, "Write"))

@@ -15,138 +15,40 @@ what it does not return is read entity by entity: rows of a journal that is read
 no order, and outbox rows that were purged while it ran.
 """
 
-import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import replace
 from functools import partial
-from itertools import count
 
-from bridge.core.model.cursor import Cursor
 from bridge.core.model.limits import STAND_IN_PREFIX
-from bridge.core.model.pg_snapshot import GENESIS
-from bridge.core.model.positions import (
-    BackfillPosition,
-    GapsPosition,
-    Position,
-    SequencePosition,
-    WindowPosition,
-)
 from bridge.core.model.rows import (
-    EncodedRowKey,
     JournalRow,
     UnreadableRow,
     persistence_id_bytes,
     persistence_id_text,
 )
 from bridge.core.model.sharding import Shard
-from bridge.core.relay.resharding import unfinished
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import RowEncoder, TopicFacts
 from bridge.envelope.topic_names import TopicNames
-from bridge.errors import OperatorError, shortened
-from bridge.journals.ports.journal import JournalReader
-from bridge.journals.ports.verify import Numbers, RowState, VerifySource
+from bridge.errors import OperatorError
+from bridge.journals.ports.verify import RowState
 from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.audit.current_source import open_current_source
-from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages
 from bridge.ops.audit.progress import ProgressCallback, with_progress
 from bridge.ops.audit.topics import read_records
+from bridge.ops.audit.whole_journal import WholeJournal, shown_key
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.projection.spool import EventSpool, SpooledEvent
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
-from bridge.relay.shard.prefetching_journal import PrefetchingJournal
-from bridge.relay.shard.runtime import ThreadRuntime
 
-__all__ = ["JournalCut", "WholeJournal", "shown_key"]
-
-_ATTEMPTS = 5
-"""Tries to use a cursor that a running relay may have outdated: by a new witness, or a purge."""
+__all__ = ["JournalCut"]
 
 _STAND_IN = STAND_IN_PREFIX.encode()
 _ANY_SIZE = 2**31 - 1
-
-
-class WholeJournal:
-    """Reads all events beside running relays. `refusal` builds an error from reason and hint."""
-
-    def __init__(self, context: JournalContext, refusal: Callable[[str, str], Exception]) -> None:
-        self._context = context
-        self._refusal = refusal
-
-    def cursor(self, shard: int) -> Cursor:
-        """Return a shard's latest cursor."""
-        cursors = {cursor.shard: cursor for cursor in cursors_in_use(self._context)}
-        for cursor in cursors.values():
-            if cursor.resharding is not None:
-                raise unfinished(self._context.name, cursor.resharding)
-        if shard not in cursors:
-            raise self._refusal(
-                f"shard {shard} has no cursor, so it is unknown which events are published",
-                "start the relay; if its cursors are lost, run `bridge cursors reanchor` first",
-            )
-        return cursors[shard]
-
-    def open_source(self, shard: int) -> tuple[Cursor, VerifySource]:
-        """Return a shard's cursor, and the verify source at that cursor."""
-        latest = partial(self.cursor, shard)
-        return open_current_source(self._context, latest(), latest, lambda one: one)
-
-    def scan_is_complete(self) -> bool:
-        """Return whether a scan finds every row. It misses outbox copies purged while it runs."""
-        can_scan = self._beginning(self.cursor(0).position) is not None
-        return can_scan and self._context.journal.install != "outbox"
-
-    def pages(
-        self, unread: Iterable[Numbers], *, scan: bool = True
-    ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
-        """Yield the rows of a scan, then of `unread`, and whether they are in commit order."""
-        with closing(PrefetchingJournal(self._context.open_reader(), ThreadRuntime())) as reader:
-            if (start := self._attach(reader)) is not None and scan:
-                for page in all_pages(reader, start, lambda: time.sleep(STALL_PAUSE_S)):
-                    yield page.rows, not isinstance(page.window, BackfillPosition)
-            for pid, first, last in unread:
-                following, more = first, True
-                while more and following <= last:
-                    rows, more = reader.read_entity(persistence_id_text(pid), following, last)
-                    if not rows:
-                        break
-                    yield rows, False
-                    following = rows[-1].sequence_nr + 1
-
-    def _attach(self, reader: JournalReader) -> Position | None:
-        """Check that the database is the cursor's; return the beginning of its commit order."""
-        cursor = self.cursor(0)
-        for attempt in count(1):
-            start = self._beginning(cursor.position)
-            try:
-                reader.attach(replace(cursor, position=start or cursor.position))
-                break
-            except OperatorError:
-                failed, cursor = cursor, self.cursor(0)
-                if cursor == failed or attempt == _ATTEMPTS:
-                    raise
-        return start
-
-    def _beginning(self, position: Position) -> Position | None:
-        """Return None for a log, which lacks its start, and has rows as they were first written."""
-        if self._context.journal.capabilities.reads_log:
-            return None
-        if self._context.journal.install is not None:
-            return BackfillPosition(by_entity=True)
-        match position:
-            case WindowPosition():
-                return WindowPosition(GENESIS)
-            case GapsPosition():
-                return GapsPosition(0)
-            case SequencePosition():
-                return SequencePosition(0)
-        return None
 
 
 class JournalCut:
@@ -312,8 +214,3 @@ def _withheld(ledger: ParkedLedger) -> Iterable[tuple[bytes, int, int]]:
         pid = persistence_id_bytes(entity.persistence_id)
         yield from ((pid, first, last) for first, last in entity.waiting)
     yield from ((persistence_id_bytes(pid), number, number) for pid, number in ledger.discarded)
-
-
-def shown_key(key: EncodedRowKey) -> str:
-    """Return an event's key for a message."""
-    return f"{shortened(repr(key[0].decode(errors='replace')))}/{key[1]}"

@@ -13,7 +13,7 @@ from ruamel.yaml import YAML
 from bridge import writer
 from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError
-from bridge.ops.audit import current_source
+from bridge.ops.audit import current_source, whole_journal
 from bridge.ops.context import JournalContext
 from bridge.ops.projection import catching_up, journal_cut
 from bridge.projections import Event, OutageError, SqlStore
@@ -355,7 +355,7 @@ def test_outbox_rows_that_are_purged_during_the_read(
     site.shop.execute(*(_insert(*event) for event in _SIX))
     site.shop.relay()
     site.shop.configure(journal={"layout": "actor-ts"})
-    all_pages = journal_cut.all_pages
+    all_pages = whole_journal.all_pages
 
     def purging(*arguments: Any) -> Any:
         for page in all_pages(*arguments):
@@ -363,7 +363,7 @@ def test_outbox_rows_that_are_purged_during_the_read(
             purge_all(site.shop.config)
             yield page
 
-    monkeypatch.setattr(journal_cut, "all_pages", purging)
+    monkeypatch.setattr(whole_journal, "all_pages", purging)
     site.rebuild()
     assert sorted(keys(site.applied)) == sorted(_SIX)
 

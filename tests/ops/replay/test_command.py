@@ -119,20 +119,20 @@ def test_a_second_run_fences_an_open_transaction_and_sends_the_rest(shop, monkey
     commit, waiting = BulkPublisher._commit, [second]
 
     def overtaken(publisher):
-        if first.counts["sent"] and waiting:
+        if first.counts.sent and waiting:
             waiting.pop().run(no_progress)
         return commit(publisher)
 
     monkeypatch.setattr(BulkPublisher, "_commit", overtaken)
     with pytest.raises(OperatorError, match="another replay"):
         first.run(no_progress)
-    assert (first.counts["sent"], second.counts["sent"]) == (10, 20)
+    assert (first.counts.sent, second.counts.sent) == (10, 20)
     assert_equals_originals(shop, "red", 30)
 
 
 @pytest.mark.slow
 def test_signals_duplicate_nothing_and_the_relay_goes_on(shop):
-    shop.publish(5_000)
+    shop.publish(5_000)  # one transaction each, so that no run ends before its signal
     bridge, topic = bridge_of(shop), f"{shop.app}--replay-1"
     slowly = bridge.but_for("relay.batch_max_records", 1, "slowly")
     with Relay(bridge) as relay:

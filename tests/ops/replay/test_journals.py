@@ -6,8 +6,8 @@ from uuid import uuid4
 
 import pytest
 
+from bridge.ops.audit import whole_journal
 from bridge.ops.audit.progress import no_progress
-from bridge.ops.projection import journal_cut
 from bridge.ops.replay.command import EventFilter, Replay
 from bridge.writer import Event, append
 from tests.integration.purging import purge_all
@@ -140,7 +140,7 @@ def _published_outbox(shop, url):
 
 
 def test_an_outbox_table_in_postgresql_needs_no_copies(bare_shop, monkeypatch):
-    shop, all_pages = bare_shop, journal_cut.all_pages
+    shop, all_pages = bare_shop, whole_journal.all_pages
     extend_config(shop, journals={"orders": _published_outbox(shop, shop.url)})
 
     def purging(*arguments):
@@ -148,7 +148,7 @@ def test_an_outbox_table_in_postgresql_needs_no_copies(bare_shop, monkeypatch):
             purge_all(shop.config)  # the backfill has skipped the rows for their copies
             yield page
 
-    monkeypatch.setattr(journal_cut, "all_pages", purging)
+    monkeypatch.setattr(whole_journal, "all_pages", purging)
     Replay(context_of(shop), f"{shop.app}-during", EventFilter()).run(no_progress)
     replay(shop, to="-after")
     for suffix in ("-during", "-after"):
