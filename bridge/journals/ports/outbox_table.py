@@ -12,7 +12,9 @@ from typing import NamedTuple, Protocol
 from bridge.core.clean_up import OldRow
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import Position
+from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError
 
 __all__ = ["MARKS_KEY", "REPORT_KEY", "Marks", "OutboxTable", "RowRefusedError"]
@@ -66,6 +68,12 @@ class OutboxTable(Protocol):
 
     def has_had_cursor(self) -> bool:
         """Return whether a relay has committed a cursor for this installation."""
+
+    def events(self, limits: EventLimits) -> Iterator[Sequence[JournalRow]]:
+        """Yield pages of the unmarked rows of a table that is read from a log, oldest first.
+
+        Their sequence numbers are 0. A sort key is the row's rising id or time, or else 0.
+        """
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
         """Yield the rows that are old enough to be deleted. Read them all before the next call."""

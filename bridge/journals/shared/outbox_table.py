@@ -8,9 +8,12 @@ from bridge.core.clean_up import UNNUMBERED, OldRow
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.ports.outbox_table import MARKS_KEY, OutboxTable
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.raw_row import PAYLOAD, SIZE, RawRow
 from bridge.journals.shared.repeated_rows import UNCHECKED_KEY, UUID
+from bridge.journals.shared.row_mapper import RowMaker
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.verify_tags import tag_reader
 from bridge.journals.shared.witness import Witness
@@ -18,10 +21,21 @@ from bridge.layouts import Layout
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 
-__all__ = ["BLOCK_ROWS", "RECEIPT_PREFIX", "UNMARKED", "SqlOutboxTable", "warn_of_no_receipts"]
+__all__ = [
+    "BLOCK_ROWS",
+    "EVENT_ROWS",
+    "RECEIPT_PREFIX",
+    "UNMARKED",
+    "SqlOutboxTable",
+    "warn_of_no_receipts",
+    "whole_row",
+]
 
 BLOCK_ROWS: Final = 2_000
 """Rows of a listing that are fetched at a time."""
+
+EVENT_ROWS: Final = 200
+"""Rows that are fetched at a time with their payloads."""
 
 RECEIPT_PREFIX: Final = "read:"
 """Precedes a receipt's digest in `bridge_before`, so that no backfill joins it.
@@ -47,6 +61,15 @@ def warn_of_no_receipts(display_name: str, cause: str) -> None:
             error=f"journal {display_name}: cannot record which rows were read: {cause}",
             hint="run `bridge init --relay-role`; the rows that are read until then stay",
         )
+
+
+def whole_row(raw: RawRow, make: RowMaker, max_bytes: int) -> JournalRow:
+    """Convert a row of a query that has withheld or cut the values above `max_bytes`."""
+    row = make(raw, raw[PAYLOAD])
+    if raw[SIZE] <= max_bytes:
+        return row
+    reason = "it exceeds relay.max_payload_bytes or relay.max_metadata_bytes"
+    return UnreadableRow.of(row, reason, payload_bytes=raw[SIZE], tags_known=bool(row.tags))
 
 
 class SqlOutboxTable(LazyConnection[Handle], OutboxTable):

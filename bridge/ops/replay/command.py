@@ -26,6 +26,7 @@ from bridge.ops.audit.progress import ProgressCallback, with_progress
 from bridge.ops.audit.topics import read_records
 from bridge.ops.audit.whole_journal import WholeJournal, shown_key
 from bridge.ops.context import JournalContext
+from bridge.ops.replay.logged_rows import LoggedRows
 from bridge.ops.replay.spool import RowSpool
 from bridge.relay.shard_factory import BATCH_BYTES
 
@@ -113,13 +114,11 @@ class Replay:
         self, spool: RowSpool, target: TopicFacts | None, progress: ProgressCallback
     ) -> None:
         context = self._context
-        by_key = bool(self._selection.keys)
         done = 0
-        if by_key or not self._journal.scan_is_complete():
-            spool.limit_to(with_progress(self._keys(), progress, f"listing {context.name}", 0))
-        for rows, _ in self._journal.pages(spool.unread(), scan=not by_key):
+        for rows in self._pages(spool, progress):
             spool.add(rows, self._selects)
-            progress(f"reading {context.name}", done := done + len(rows), 0)
+            done += len(rows)
+            progress(f"reading {context.name}", done, 0)
         self.counts.selected, unread = spool.finish()
         self.counts.unavailable += unread
         spans = context.whole_topics([self._topic])
@@ -131,6 +130,20 @@ class Replay:
         if key := spool.overtaken():
             why = f"the topic lacks event {shown_key(key)}, but has a later one of that key"
             raise self._refusal(why, "replay to a new topic, so that the key's order is kept")
+
+    def _pages(self, spool: RowSpool, progress: ProgressCallback) -> Iterator[Sequence[JournalRow]]:
+        context = self._context
+        keys = set(self._selection.keys)
+        if context.journal.capabilities.numbers_events:
+            self._journal.cursor(0)  # refuses a journal without one
+            with LoggedRows(context) as table:
+                table.load(self._topic, keys, progress)
+                yield from table.pages()
+                self.counts.unavailable += table.unordered
+            return
+        if keys or not self._journal.scan_is_complete():
+            spool.limit_to(with_progress(self._keys(), progress, f"listing {context.name}", 0))
+        yield from (rows for rows, _ in self._journal.pages(spool.unread(), scan=not keys))
 
     def _keys(self) -> Iterator[EncodedRowKey]:
         wanted = list(map(persistence_id_bytes, self._selection.keys))
@@ -195,9 +208,9 @@ class Replay:
 
 def _require_supported(context: JournalContext, selection: EventFilter) -> None:
     journal = context.journal
-    if journal.capabilities.numbers_events:
+    if journal.message_prefix:
         raise SetupError(
-            f"journal {context.name} cannot be replayed: its rows have no sequence numbers",
+            f"journal {context.name} cannot be replayed: no table holds its logical messages",
             "read its topics from their beginning",
             code="unsupported",
         )

@@ -52,12 +52,15 @@ def test_wrong_options_are_refused_without_connecting(tmp_path, capsys, options,
     assert (ended.code, said in ended.err) == (2, True), ended
 
 
-@pytest.mark.parametrize(("scheme", "ordering"), [("postgresql", "wal"), ("mysql", "binlog")])
-def test_a_table_whose_rows_cannot_be_numbered_is_refused(tmp_path, capsys, scheme, ordering):
-    shop = Shop(tmp_path, "shop", f"{scheme}://db.invalid/shop", "kafka.invalid", capsys)
-    shop.configure(journal={"layout": "debezium-outbox", "ordering": ordering})
+def test_logical_messages_are_refused(tmp_path, capsys):
+    shop = Shop(tmp_path, "shop", "postgresql://db.invalid/shop", "kafka.invalid", capsys)
+    members = {"persistence_id": "key", "payload": "body", "event_id": "id", "tags_column": "topic"}
+    columns = {name: f'$."{member}"' for name, member in members.items()}
+    shop.configure(
+        journal={"layout": "custom", "ordering": "wal", "message_prefix": "m", "columns": columns}
+    )
     ended = shop.bridge("replay", "--to", "again")
-    assert (ended.code, "no sequence numbers" in ended.err) == (3, True), ended
+    assert (ended.code, "no table holds" in ended.err) == (3, True), ended
 
 
 def test_a_time_range_needs_a_time_column(tmp_path, capsys):

@@ -9,7 +9,9 @@ from typing import Any
 from bridge.core.clean_up import OldRow
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, GapsPosition, Position
+from bridge.core.model.rows import JournalRow
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns, engine_of
 from bridge.journals.mysql.db.column_sql import RowExpressions, literal
@@ -17,17 +19,20 @@ from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState
-from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
+    EVENT_ROWS,
     RECEIPT_PREFIX,
     UNMARKED,
     SqlOutboxTable,
     warn_of_no_receipts,
+    whole_row,
 )
+from bridge.journals.shared.raw_row import SIZE, TEXTS, RawRow
 from bridge.journals.shared.row_mapper import distinct_tags
 
 __all__ = ["MysqlOutboxTable", "add_receipts"]
@@ -64,6 +69,13 @@ def _add_receipts(
 def _reader(table: MysqlTable) -> dict[str, object]:
     app, journal = table.reader or ("", "")
     return {"app": app, "journal": journal, "receipt": RECEIPT_PREFIX}
+
+
+def _with_texts(raw: RawRow) -> RawRow:
+    """Decode a row's strings, and add them to its size."""
+    fields = [decoded(value) if at in TEXTS else value for at, value in enumerate(raw)]
+    fields[SIZE] += sum(len(raw[at] or b"") for at in TEXTS)
+    return tuple(fields)
 
 
 class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
@@ -115,6 +127,15 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         statement = load(_FILE, "tag_lists").format(journal_table=quoted(table.table), tags=tags)
         lists = session.rows(statement, {"limit": row_limit})
         return distinct_tags(table.layout, (decoded(data) for (data,) in lists), tag_limit)
+
+    def events(self, limits: EventLimits) -> Iterator[Sequence[JournalRow]]:
+        session, table = self._connected(), self._table
+        max_bytes = limits.payload_bytes + limits.metadata_bytes
+        found = columns(session, table.table)
+        statements = MysqlStatements(table, exact_collation(session), max_bytes, found)
+        make = table.row_maker
+        for block in session.blocks(statements.get("read", "stored"), EVENT_ROWS, {}):
+            yield [whole_row(_with_texts(raw), make, max_bytes) for raw in block]
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
         statement = self._statement("old_logged_rows" if self._reads_log else "old_copied_rows")

@@ -43,6 +43,10 @@ persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 SELECT {columns}, ordering FROM {read_table} FORCE INDEX (PRIMARY)
 WHERE {wanted} ORDER BY ordering LIMIT %(limit)s
 
+-- name: stored
+SELECT {backfill_columns}, journal.age FROM {waiting} AS journal
+ORDER BY journal.age, journal.row_key
+
 -- name: probe
 SELECT 1 FROM {read_table} FORCE INDEX (PRIMARY) WHERE {wanted} LIMIT 1
 

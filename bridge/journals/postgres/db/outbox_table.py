@@ -9,12 +9,16 @@ from psycopg.rows import TupleRow
 
 from bridge.core.clean_up import OldRow
 from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.limits import EventLimits
+from bridge.core.model.paging import PageLimits
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import Position, WalPosition, WindowPosition
+from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import Marks, RowRefusedError
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
@@ -28,7 +32,14 @@ from bridge.journals.postgres.db.table_expressions import (
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.outbox_table import BLOCK_ROWS, RECEIPT_PREFIX, UNMARKED, SqlOutboxTable
+from bridge.journals.shared.outbox_table import (
+    BLOCK_ROWS,
+    EVENT_ROWS,
+    RECEIPT_PREFIX,
+    UNMARKED,
+    SqlOutboxTable,
+    whole_row,
+)
 from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.layouts import reference
 
@@ -101,6 +112,15 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         with self._session() as conn:
             lists = [one for table in self._table.by_group for one in _tags(conn, table, row_limit)]
         return distinct_tags(self._table.layout, lists, tag_limit)
+
+    def events(self, limits: EventLimits) -> Iterator[Sequence[JournalRow]]:
+        max_bytes = limits.payload_bytes + limits.metadata_bytes
+        with self._session() as conn, conn.transaction(), ServerCursor(conn, "events") as cursor:
+            queries = ReadQueries(self._table, PageLimits(EVENT_ROWS, max_bytes, limits)).on(conn)
+            query = queries.stored_rows(max_bytes)
+            cursor.execute(query.text, query.params, binary=True)
+            while block := cursor.fetchmany(EVENT_ROWS):
+                yield [whole_row(raw, queries.row_maker, max_bytes) for raw in block]
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
         params = self._parameters() | {"limit": limit}

@@ -18,6 +18,8 @@ from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, Journa
 from bridge.journals.postgres.db.table_expressions import (
     journal_source,
     read_source,
+    row_age,
+    stored_source,
     with_parameters,
 )
 from bridge.journals.shared.raw_row import CONTENT_TYPE, RawRow, key_of
@@ -152,6 +154,12 @@ class ReadQueries:
             "once": _once(self._table),
         }
         return Query(compose(_FILE, "entity_outbox", **names), params)
+
+    def stored_rows(self, inline_bytes: int) -> Query:
+        """Select the rows of a table without sequence numbers, oldest first."""
+        table = with_parameters(stored_source(self._table))
+        text = compose(_FILE, "stored", **self._selected, table=table, age=row_age(self._table))
+        return Query(text, {"inline_bytes": inline_bytes})
 
     def content(self, raw: RawRow) -> Iterator[Query]:
         """Yield queries for the `Content` of a large row, to be tried in this order.

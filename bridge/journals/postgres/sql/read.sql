@@ -65,6 +65,10 @@ SELECT {columns}, sequence_nr FROM {journal} AS journal, {content}
 WHERE {entity} AND {is_backfill}
 ORDER BY 2
 
+-- name: stored
+SELECT {columns}, {age} AS bridge_age FROM {table} AS source, {content}
+ORDER BY bridge_age, source.moment, source.location
+
 -- name: in_window
 -- The row is visible in the new snapshot but not in the old one. `lowest` only limits the range of
 -- the index for a plan that does not know the values.
