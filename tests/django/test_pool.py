@@ -42,11 +42,12 @@ def test_waits_need_no_connection_of_the_pool():
 
 
 @pytest.mark.parametrize("delivery", ["exactly_once", "at_least_once"])
-def test_a_hung_handler_becomes_a_dead_letter(delivery):
-    released = threading.Event()
+def test_a_hung_handler_becomes_a_dead_letter(url, delivery):
+    released, sessions = threading.Event(), []
 
     def hang():
         Applied.objects.using("other").count()
+        sessions.append(connections["other"].connection.info.backend_pid)
         released.wait(120)
 
     handler, calls = then(hang)
@@ -64,6 +65,7 @@ def test_a_hung_handler_becomes_a_dead_letter(delivery):
         assert [one.pool.get_stats()["requests_num"] for one in connections.all()] == [1, 1]
     finally:
         released.set()
+    wait_until(lambda: not any(is_connected(url, one) for one in sessions))
 
 
 @pytest.mark.parametrize("place", ["at_least_once", "on_commit"])
