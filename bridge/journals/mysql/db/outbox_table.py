@@ -74,7 +74,7 @@ def _reader(table: MysqlTable) -> dict[str, object]:
 def _with_texts(raw: RawRow) -> RawRow:
     """Decode a row's strings, and add them to its size."""
     fields = [decoded(value) if at in TEXTS else value for at, value in enumerate(raw)]
-    fields[SIZE] += sum(len(raw[at] or b"") for at in TEXTS)
+    fields[SIZE] = raw[SIZE] + sum(len(raw[at] or b"") for at in TEXTS)
     return tuple(fields)
 
 
