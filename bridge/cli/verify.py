@@ -140,6 +140,13 @@ def _once(
         click.echo(report_text(report))
         if receipts and report.compared:
             click.echo("receipts written: the clean-up may delete the rows that were found")
+    if report.unproven:
+        click.echo(
+            f"{report.unproven} rows of compacted topics got no receipt, because they may be newer "
+            "than their key's record. Stop the relays and run `bridge cursors reanchor`, which "
+            "publishes the newer ones and lets the clean-up delete all of them",
+            err=True,
+        )
     return report.clean
 
 

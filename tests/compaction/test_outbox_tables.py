@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.compaction.cleaner import EAGER, compact
+from tests.compaction.cleaner import COMPACTED, EAGER, compact
 from tests.compaction.states import States
 from tests.integration.administration import Administrator
 from tests.integration.cleaning import clean_up
@@ -94,6 +94,26 @@ def test_the_clean_up_deletes_superseded_rows(states, journal):
     assert states.reanchor() == []  # it revokes all proofs, and compares again
     clean_up(states, move_cursors)
     assert states.sql("SELECT * FROM outbox WHERE aggregateid <> 'last'") == []
+
+
+@pytest.mark.extended
+def test_the_clean_up_keeps_a_newer_row_that_a_filter_left_out(states):
+    def rows_after_clean_up():
+        clean_up(states, lambda: (states.change(last=[1]), states.drain()))
+        return states.sql("SELECT payload->>'n' FROM outbox WHERE aggregateid = 'a'")
+
+    states.start()
+    states.change(a=[1])
+    states.drain()
+    states.configure({"topics": COMPACTED | {"exclude": ["order"]}})
+    states.change(a=[2])
+    states.drain()
+    states.start(delete_after_ms=0)
+    states.drain()
+    assert "cursors reanchor" in states.bridge.end_of_call("verify", "--write-receipts").err
+    assert rows_after_clean_up() == [("2",)]
+    assert states.reanchor("--if-unknown", "publish") == [("a", 2)]
+    assert rows_after_clean_up() == []
 
 
 @pytest.mark.extended

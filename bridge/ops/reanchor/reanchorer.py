@@ -176,7 +176,7 @@ class Reanchorer(CursorReset):
         revoke_proofs(config, name, [one.cursor for one in self._context.cursors()])
         self._finish({})  # first, so that no relay waits for a failed comparison
         if self._context.journal.delete_after_ms is not None:
-            verify(config, name, self._context.brokers, write_receipts=True)
+            verify(config, name, self._context.brokers, write_receipts=True, is_reanchored=True)
 
     def close(self) -> None:
         """Delete the temporary index."""

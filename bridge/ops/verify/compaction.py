@@ -13,9 +13,13 @@ from bridge.ops.audit.tombstones import Tombstones
 from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.context import JournalContext
 from bridge.ops.verify.merge import ExpectedRecord
+from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.spill import Newest, Spill
 
-__all__ = ["Compaction"]
+__all__ = ["PRESUMED", "Compaction"]
+
+PRESUMED = "presumably: no number or time shows that it is older than its key's record"
+"""The detail of a finding that is no difference, but too weak for the clean-up to delete a row."""
 
 
 class Compaction:
@@ -35,14 +39,17 @@ class Compaction:
         self._tombstones = Tombstones(context).digests
         self._newest = lru_cache(1)(self._find_newest)
 
-    def has_superseded(self, topic: str, row: ExpectedRecord) -> bool:
-        """Return whether the topic rightly lacks the row's record."""
+    def explain(self, topic: str, row: ExpectedRecord) -> tuple[FindingKind, str | None] | None:
+        """Return the kind and detail of the row's finding, unless its record should be there."""
         if not self._is_compacted(topic):
-            return False
-        newest = self._newest(row.topic, row.persistence_id)
-        if newest is not None and self._is_not_after(row, newest):
-            return True
-        return (topic, row.persistence_id) in self._keys_since
+            return None
+        if newest := self._newest(row.topic, row.persistence_id):
+            if self._is_not_after(row, newest):
+                return FindingKind.SUPERSEDED, None
+            if self._may_be_before(row, newest):
+                return FindingKind.SUPERSEDED, PRESUMED
+        has_later = (topic, row.persistence_id) in self._keys_since
+        return (FindingKind.SUPERSEDED, None) if has_later else None
 
     def _find_newest(self, topic: int, pid: bytes) -> Newest | None:
         spill = self._spill
@@ -51,6 +58,13 @@ class Compaction:
     def _is_not_after(self, row: ExpectedRecord, newest: Newest) -> bool:
         if self._rows_have_numbers:
             return row.sequence_nr <= newest.sequence_nr
+        if row.time_ms is None or newest.time_ms is None:
+            return False
+        return row.time_ms <= newest.time_ms
+
+    def _may_be_before(self, row: ExpectedRecord, newest: Newest) -> bool:
+        if self._rows_have_numbers:
+            return False
         # Writers take their times before they commit, and so not quite in order.
         if row.time_ms is None or newest.time_ms is None:
             return True

@@ -85,7 +85,7 @@ class Comparison:
         absences: explains rows without a record; None counts them all as missing.
         on_ahead: called with each record that was published after the captured cursor.
         on_same: called with topic, persistence id and sequence number of each record that equals
-            its row, and of each event that is superseded in a compacted topic.
+            its row.
     """
 
     def __init__(
@@ -321,8 +321,6 @@ class Comparison:
         elif is_due and entry.topic == ANY_TOPIC:
             yield VerifyFinding(FindingKind.UNREADABLE, entry, "its key or its tags cannot be read")
         elif is_due and (explained := self._explain(entry)):
-            if self._on_same and explained[0] is FindingKind.SUPERSEDED:
-                self._on_same(self.numbers.names[entry.topic], *entry[1:3])
             yield VerifyFinding(explained[0], entry, explained[1])
         elif outcome is MatchOutcome.PURGED:
             self._spill.add_unconfirmed(entry)

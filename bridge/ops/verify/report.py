@@ -100,6 +100,7 @@ class Report:
         records: the committed records in all its topics.
         compared: the records whose content matches their row.
         paired: the records that have a row, whatever their content.
+        unproven: the superseded events that got no receipt, because they may be their key's latest.
         losses: why the topics may lack events that have no row to compare.
     """
 
@@ -114,7 +115,7 @@ class Report:
         self.journal = journal
         self.buckets = buckets
         self.keys_only = keys_only
-        self.compared = self.paired = 0
+        self.compared = self.paired = self.unproven = 0
         self.losses: Losses = {}
         self._reported = reported
         self.rows = 0

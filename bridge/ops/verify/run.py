@@ -96,6 +96,7 @@ def verify(
     *,
     keys_only: bool = False,
     write_receipts: bool = False,
+    is_reanchored: bool = False,
 ) -> Report:
     """Compare a journal with its topics: keys, order, payloads, types and times.
 
@@ -104,6 +105,7 @@ def verify(
         sample: the fraction of entities, in (0, 1]. Each call picks a random bucket.
         keys_only: do not compare payloads, types and times.
         write_receipts: let the clean-up delete the rows that equal their records.
+        is_reanchored: a re-anchor has just published each key's latest event.
 
     Raises:
         BridgeError: the database or the brokers cannot be read.
@@ -113,7 +115,8 @@ def verify(
     buckets = bucket_count(sample, captured.partitions.values())
     report = Report(journal, buckets=buckets, keys_only=keys_only)
     selection = Selection(random.randrange(buckets), buckets)
-    with ReceiptWriter(context) if write_receipts else nullcontext() as receipts:
+    receipts = ReceiptWriter(context, is_reanchored=is_reanchored) if write_receipts else None
+    with receipts or nullcontext():
         compare(context, captured, selection, report, progress, receipts=receipts)
     report.losses = known_losses(context, captured.parked)
     return report
@@ -188,6 +191,9 @@ def compare(
                 if isinstance(source, NumberedSource):
                     example = _by_event_id(example, source)
                 report.add(kind, example)
+                if receipts and kind is FindingKind.SUPERSEDED:
+                    topic = numbers.names[finding.entry.topic]
+                    report.unproven += not receipts.add_superseded(topic, finding)
             if receipts:
                 receipts.write(source.rows())
 
