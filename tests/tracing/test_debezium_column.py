@@ -110,8 +110,9 @@ def test_traces_survive_a_cut_over(request, fixture, reading, record_format, tmp
         db.exec_driver_sql(f"ALTER TABLE outbox ADD {_COLUMN} varchar(256) DEFAULT '{default}'")
     if on_postgres:
         (folder := tmp_path / "import").mkdir()
-        imported = Importer(folder).config(_CONNECTOR, "--database-url", url)
-        assert imported.journals["outbox"].columns.trace_context == _COLUMN
+        for options, column in ({}, None), (_ONLY_TRACED, _COLUMN):
+            imported = Importer(folder).config(_CONNECTOR | options, "--database-url", url)
+            assert imported.journals["outbox"].columns.trace_context == column
 
     def with_own_span(event):
         own = TRACEPARENT.replace("00f067aa", "11111111")

@@ -89,7 +89,7 @@ class RouterTranslation:
         return name
 
     def _trace_column(self, tracer: str | None) -> str | None:
-        """Return the column of the span context. The router reads it without any option, too."""
+        """Return the column of the span context, if the connector's options ask for tracing."""
         connector, option = self._connector, "tracing.span.context.field"
         is_traced = tracer or connector.unread(f"{self._router}tracing.*")
         name = self._option(option, DEBEZIUM_TRACE_COLUMN)
@@ -97,7 +97,11 @@ class RouterTranslation:
         if is_traced and not (self._types.knows(name) or self._types.lacks(name)):
             connector.assumptions.append(f"Column {name} exists; else drop columns.trace_context.")
             return name
-        return name if self._types.knows(name) else None
+        if not is_traced and self._types.knows(name):  # the router may read it without any option
+            connector.assumptions.append(
+                f"The records have no traceparent; else set columns.trace_context to {name}."
+            )
+        return name if is_traced and self._types.knows(name) else None
 
     def _type_of(self, column: str, usual: str, allowed: tuple[str, ...]) -> str:
         if self._outbox.message_prefix:  # no member of a message is required
