@@ -1,5 +1,6 @@
 """A key's last record is its latest event, also if events come out of order."""
 
+import re
 import shutil
 
 import pytest
@@ -20,6 +21,20 @@ def test_an_existing_topic_is_continued_as_the_hint_says(store):
     store.configure(topics={"compacted": [topic]})
     assert "retention" not in store.bridge.call("check", "--connect")
     assert (store.drain().code, store.published()) == (0, [("red", "a/1")])
+
+
+@pytest.mark.slow
+def test_a_topic_becomes_compacted_as_the_hint_says(store):
+    topic = f"{store.app}.red"
+    store.add("a", 1)
+    store.drain()
+    store.configure(topics={"compacted": [topic]})
+    [settings] = re.findall(r"give it (\S+)", store.bridge.call("check", "--connect"))
+    for setting in settings.split(","):
+        Administrator(store.servers).set_topic(topic, *setting.split("="))
+    assert "does not compact" not in store.bridge.call("check", "--connect")
+    store.add("a", 2)
+    assert (store.drain().code, store.published()) == (0, [("red", "a/1"), ("red", "a/2")])
 
 
 def test_a_late_event_goes_only_where_it_replaces_nothing_newer(store):

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from bridge.envelope.topic_names import matches_any
 
 __all__ = [
+    "COMPACTED_TAG_TOPIC_CONFIG",
     "COMPACTED_TOPIC_CONFIG",
     "IN_SYNC",
     "NO_LIMIT_MS",
@@ -34,7 +35,7 @@ TAG_TOPIC_CONFIG = {
     UNCLEAN_ELECTIONS: "false",
 }
 
-_COMPACTED_TAG_TOPIC_CONFIG = {
+COMPACTED_TAG_TOPIC_CONFIG = {
     "cleanup.policy": "compact",
     "segment.ms": "604800000",  # the cleaner spares the newest segment, so that must roll
     # The cleaner removes aborted records, which recovery needs after a missing marker.
@@ -79,7 +80,7 @@ class TopicDefaults:
         """Return the settings of one tag topic."""
         if not matches_any(topic, self.compacted):
             return self.tag_settings
-        settings = {**TAG_TOPIC_CONFIG, **_COMPACTED_TAG_TOPIC_CONFIG}
+        settings = {**TAG_TOPIC_CONFIG, **COMPACTED_TAG_TOPIC_CONFIG}
         if "max.compaction.lag.ms" in self.config:  # Kafka refuses a maximum below the minimum
             del settings["min.compaction.lag.ms"]
         return {**settings, **self.config, "cleanup.policy": "compact"}

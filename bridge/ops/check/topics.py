@@ -8,6 +8,7 @@ from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.health import Lag
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topic_requirements import require_not_compacted
+from bridge.kafka.admin.topic_settings import COMPACTED_TAG_TOPIC_CONFIG
 from bridge.ops.check.result import CheckResult, result_of_error
 
 __all__ = [
@@ -107,7 +108,8 @@ def _policy(about: str, facts: TopicFacts, *, compacted: bool) -> Iterator[Check
             yield result_of_error(about, e)
     elif "compact" not in facts.cleanup_policy:
         what = f"topic {facts.name} is in topics.compacted, but Kafka does not compact it"
-        hint = "once all relays have that setting, set cleanup.policy=compact,segment.ms=604800000"
+        settings = ",".join(map("=".join, COMPACTED_TAG_TOPIC_CONFIG.items()))
+        hint = f"once all relays and projection workers have that setting, give it {settings}"
         yield CheckResult("warning", about, what, hint)
 
 
