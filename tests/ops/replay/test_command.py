@@ -1,5 +1,6 @@
 """`bridge replay` on a journal of layout `bridge` in PostgreSQL."""
 
+import re
 import signal
 
 import pytest
@@ -112,6 +113,15 @@ def test_times_keys_and_tags_select_and_no_later_replay_breaks_the_order(shop):
     replay(shop, "--key", "b", "--key", "unknown", "--until", "2023-11-14T12:00")
     assert "lacks event 'a'/1" in replay(shop, code=6).err
     assert ids(shop) == ["a/2", "a/3", "b/1"]
+
+
+@pytest.mark.slow
+def test_a_bar_shows_the_progress(shop, monkeypatch):
+    monkeypatch.setattr("bridge.cli.progress._STEP_LINE_S", 0)
+    shop.publish(30)
+    shop.configure(relay={"batch_max_records": 10})
+    shown = shop.bridge("replay", "--to", f"{shop.app}-again").err
+    assert re.search(r"sending: +67%\|#+.*\| 20/30", shown), shown
 
 
 @pytest.mark.extended
