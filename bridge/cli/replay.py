@@ -25,7 +25,7 @@ _RESULTS = {
 _LEFT_OUT = {
     "already_sent": "events that the topic has already",
     "parked": "parked events; see `bridge dlq list`",
-    "unavailable": "rows that have no sequence number, or were deleted meanwhile",
+    "unavailable": "rows whose order is unknown, or that were deleted meanwhile",
 }
 
 

@@ -64,6 +64,10 @@ def _replays(shop, url, ordering, has_times):
     assert replay(shop, "--json", to="-new").json["unavailable"] == (0 if has_times else 4)
     values = [int(record[2].strip(b'"')) for record in records(shop, "-new")]
     assert values == ([1, 2, 3, 4, 5] if has_times else [5])
+    if has_times and ordering == "binlog":
+        execute("UPDATE outbox SET at_s = 2 WHERE at_s = 3")
+        assert replay(shop, "--json", to="-tied").json["unavailable"] == 2
+        assert [record[2] for record in records(shop, "-tied")] == [b"4", b"5"]
 
 
 @pytest.mark.parametrize("has_times", [True, False])
