@@ -29,7 +29,7 @@ __all__ = [
 UNNUMBERED: Final = 0
 """The number in a receipt of release 0.4.0, which cleaned up only without a tag filter."""
 
-KeptBecause = Literal["parked", "filtered", "unproven", "refused", "locked"]
+KeptBecause = Literal["parked", "filtered", "unproven", "refused", "locked", "tombstone"]
 """Why an old row stays. ``refused``: by the database. The values are public."""
 
 
@@ -50,6 +50,7 @@ class OldRow(NamedTuple):
     tags: tuple[str, ...]
     is_sent: bool
     numbers: tuple[int, ...]
+    has_null_payload: bool = False
 
 
 class TagFilter(NamedTuple):
@@ -121,6 +122,7 @@ class DeletionProof:
         shared: numbers that several rows have. The relay took all but one of these for repeats.
         verified: by tag, the published numbers whose records a comparison has found.
         published_as: maps the database's number of an event to the one in its records.
+        has_tombstones: the journal has compacted topics.
     """
 
     histories: Sequence[FilterHistory]
@@ -130,6 +132,7 @@ class DeletionProof:
     shared: IdRanges = NO_IDS
     verified: Mapping[str, IdRanges] = field(default_factory=dict)
     published_as: Callable[[int], int] = int
+    has_tombstones: bool = False
 
     def why_kept(self, row: OldRow) -> KeptBecause | None:
         """Return why a row must stay; None if it may be deleted."""

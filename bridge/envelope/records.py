@@ -362,7 +362,7 @@ class RowEncoder:
         formatter = self._formatter
         deletes = payload is None and self._has_compacted_topic(row)
         if payload is None and not deletes and not (formatter and formatter.publishes_null):
-            why = "its payload is NULL, which Kafka would take as a deletion"
+            why = "its payload is NULL, which is a deletion only in topics.compacted"
             return self._unsendable(row, 0, why)
         size = len(payload) if payload else 0
         if size > self._max_payload_bytes:  # SQL readers have not even fetched it

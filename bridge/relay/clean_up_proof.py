@@ -149,6 +149,7 @@ class ProofReader:
             self._shared,
             _verified(table),
             self._published_as,
+            bool(self._config.topics_of(self._name).compacted),
         )
 
     def _has_all_topics(self, cursor: Cursor) -> bool:

@@ -52,6 +52,7 @@ class TakeOver:
             self._require_foreign_topics(table.tags(_TAG_ROWS, config.topics.max_topics), note)
             if sent is not None:
                 self._require_stopped_poller(sent, note, table.marks())
+                self._require_no_older_states(table)
 
     def require_same_partitions(self, topic: TopicFacts) -> None:
         """Raise `OperatorError` if the relay would put keys in other partitions or topics."""
@@ -131,6 +132,19 @@ class TakeOver:
             raise OperatorError(
                 f"journal {self._name}: {what}, so sent events may be published again",
                 _START_AFRESH,
+                code="take-over-refused",
+            )
+
+    def _require_no_older_states(self, table: OutboxTable) -> None:
+        names = self._names
+        found = table.overtaken_keys() if names.compacted else ()
+        if keys := [
+            key for key, tags in found if any(map(names.is_compacted, names.of_tags(tags)))
+        ]:
+            raise OperatorError(
+                f"journal {self._name}: {len(keys)} keys of compacted topics, such as {keys[:5]}, "
+                "have an unsent row before a sent one, so an older state would replace the newer",
+                f"mark each row as sent whose key has a later sent row, {_START_AFRESH}",
                 code="take-over-refused",
             )
 

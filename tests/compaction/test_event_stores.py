@@ -19,7 +19,9 @@ def test_an_existing_topic_is_continued_as_the_hint_says(store):
     assert hint in store.bridge.end_of_call("check", "--connect").out
     assert hint in store.drain().err
     store.configure(topics={"compacted": [topic]})
-    assert "retention" not in store.bridge.call("check", "--connect")
+    assert "set min.compaction.lag.ms=3600000" in store.bridge.call("check", "--connect")
+    Administrator(store.servers).set_topic(topic, "min.compaction.lag.ms", "3600000")
+    assert not re.search("retention|compaction", store.bridge.call("check", "--connect"))
     assert (store.drain().code, store.published()) == (0, [("red", "a/1")])
 
 

@@ -7,6 +7,7 @@ from tests.compaction.states import States
 from tests.integration.administration import Administrator
 from tests.integration.cleaning import clean_up
 from tests.ops.cut_over.outbox import PARTITIONS, Outbox
+from tests.services.mysql import READABLE_LOG
 
 _TRIGGER = {"ordering": "auto", "install": "outbox"}
 _ADDED = [("a", 4), ("kept", None), ("back", 3), ("new", 1)]
@@ -14,6 +15,13 @@ _ADDED = [("a", 4), ("kept", None), ("back", 3), ("new", 1)]
 
 def _slow(*values):
     return pytest.param(*values, marks=pytest.mark.slow)
+
+
+@pytest.fixture(params=[pytest.param("postgresql", marks=pytest.mark.extended), _slow("mariadb")])
+def any_states(request, tmp_path, database_url, mysql_database, kafka, app):
+    is_postgres = request.param == "postgresql"
+    url = database_url if is_postgres else mysql_database("mariadb", **READABLE_LOG)
+    return States(tmp_path, url, kafka.bootstrap_servers, app)
 
 
 def _publish_and_compact(states):
@@ -94,6 +102,53 @@ def test_the_clean_up_deletes_superseded_rows(states, journal):
     assert states.reanchor() == []  # it revokes all proofs, and compares again
     clean_up(states, move_cursors)
     assert states.sql("SELECT * FROM outbox WHERE aggregateid <> 'last'") == []
+
+
+def test_a_tombstones_row_goes_only_with_the_older_rows(any_states):
+    states = any_states
+
+    def rows_after_clean_up():
+        clean_up(states, lambda: (states.change(last=[1]), states.drain()))
+        return len(states.sql("SELECT 1 FROM outbox WHERE aggregateid = 'gone'"))
+
+    states.start()
+    states.change(gone=[1])
+    states.drain()
+    states.start(delete_after_ms=0)
+    states.change(gone=[2, None])
+    assert rows_after_clean_up() == 2
+    states.compact()
+    assert states.reanchor("--if-unknown", "skip") == []
+    assert rows_after_clean_up() == 0
+
+
+@pytest.mark.extended
+def test_a_second_replay_does_not_pass_over_a_tombstone_that_has_gone(states):
+    first, second = (f"{states.app}--replay-{n}" for n in (1, 2))
+    Administrator(states.servers).create_topic(first, {"cleanup.policy": "compact"})
+    states.start(timed=True)
+    states.change(gone=[1])
+    states.drain()
+    states.bridge.run("replay", "--to", first)
+    states.change(gone=[None], other=[1])
+    states.drain()
+    states.compact()
+    assert "replay to a new topic" in states.bridge.end_of_run("replay", "--to", first).err
+    assert states.bridge.end_of_run("replay", "--to", second, "--json").json["sent"] == 3
+
+
+def test_a_row_that_a_poller_has_passed_over_stops_the_start(any_states):
+    states = any_states
+    states.sql("ALTER TABLE outbox ADD n serial, ADD sent boolean NOT NULL DEFAULT false")
+    states.change(a=[1, 2], b=[1, 2])
+    states.sql("UPDATE outbox SET sent = true WHERE n IN (2, 3)")
+    states.start(columns={"id": "n", "sent": "sent"})
+    assert "such as ['a']" in states.bridge.end_of_call("relay", "--until-caught-up").err
+    states.sql("UPDATE outbox SET sent = true WHERE n = 1")  # as the hint says
+    states.bridge.call("uninstall", "--drop-events")
+    states.bridge.call("init")
+    states.drain()
+    assert states.projected() == {"b": 2}
 
 
 @pytest.mark.extended

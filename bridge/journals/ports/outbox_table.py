@@ -53,6 +53,9 @@ class OutboxTable(Protocol):
     def marks(self) -> Marks:
         """Scan the table. Its layout must have a `sent` mark."""
 
+    def overtaken_keys(self) -> Sequence[tuple[str, tuple[str, ...]]]:
+        """Return keys, with their tags, that have a marked row after an unmarked one."""
+
     def noted_marks(self) -> str | None:
         """Return what `note_marks` has stored in this installation."""
 

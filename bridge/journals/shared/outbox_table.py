@@ -120,6 +120,9 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         with self._session() as conn:
             Witness(self._state).establish(conn, identity)
 
+    def overtaken_keys(self) -> Sequence[tuple[str, tuple[str, ...]]]:
+        return [(key, self._read_tags(tags) or ()) for key, tags in self._overtaken()]
+
     def with_receipts(self, rows: Sequence[OldRow]) -> Sequence[OldRow]:
         if not self._reads_log:
             return rows
@@ -140,6 +143,10 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         """Delete these entries of `bridge_before`, unless one is locked."""
 
     @abstractmethod
+    def _overtaken(self) -> Sequence[tuple[Any, ...]]:
+        """Implement `overtaken_keys`, with the tags as their column has them."""
+
+    @abstractmethod
     def _receipts(self, keys: Sequence[str]) -> Sequence[tuple[Any, ...]]:
         """Return each digest with its numbers, in the form that `_numbers` takes."""
 
@@ -155,12 +162,14 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         persistence_id: str | None,
         tags: str | None,
         is_sent: int,
+        is_null: int,
         numbers: object,
     ) -> OldRow:
         """Convert the columns of the statement `old_rows`."""
         names = key or "", event_id or "", persistence_id or ""
         known = self._read_tags(tags) or ()
-        return OldRow(tuple(location), *names, known, bool(is_sent), self._numbers(numbers))
+        found = self._numbers(numbers)
+        return OldRow(tuple(location), *names, known, bool(is_sent), found, bool(is_null))
 
     def _numbers(self, column: object) -> tuple[int, ...]:
         """Parse NULL, a number, or several with commas."""

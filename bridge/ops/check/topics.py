@@ -118,6 +118,9 @@ def _findings(about: str, facts: TopicFacts, settings: Mapping[str, str]) -> Ite
     if facts.max_message_bytes < _DEFAULT_MESSAGE_BYTES:
         what = f"{topic} has max.message.bytes={facts.max_message_bytes}"
         yield CheckResult("warning", about, what, "a larger event cannot be published")
+    if "compact" in facts.cleanup_policy and settings.get("min.compaction.lag.ms") == "0":
+        what = f"{topic} may be compacted before the relay has recovered from a broker's crash"
+        yield CheckResult("warning", about, what, "set min.compaction.lag.ms=3600000")
     if settings.get("retention.bytes", "-1") != "-1" and facts.cleanup_policy != "compact":
         what = (
             f"{topic} has retention.bytes={settings['retention.bytes']}: old events will be deleted"

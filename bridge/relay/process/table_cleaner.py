@@ -106,6 +106,8 @@ class TableCleaner(PurgerThread):
         self._waiting: tuple[_Listing, Position] | None = None
         self._proof: DeletionProof | None = None
         self._limit = LISTED_ROWS
+        # Without its tombstone's row, an older row that stays would look like its key's state.
+        self._keeps_tombstones = True
         self._scan_ms = 0.0
         self._refused: set[tuple[Any, ...]] = set()
         self._refusal: str | None = None
@@ -176,6 +178,8 @@ class TableCleaner(PurgerThread):
 
     def _why_kept(self, row: OldRow) -> KeptBecause | None:
         why = self._proof.why_kept(row) if self._proof else "unproven"
+        if why is None and row.has_null_payload and self._keeps_tombstones:
+            why = "tombstone" if self._proof and self._proof.has_tombstones else None
         return "refused" if why is None and row.location in self._refused else why
 
     def _delete_if_passed(self, table: OutboxTable, listing: _Listing, head: Position) -> float:
@@ -188,6 +192,9 @@ class TableCleaner(PurgerThread):
         judged = [*listing.proven]
         for rows in self._batches(listing.unproven):
             judged += table.with_receipts(rows)
+        if listing.is_complete and self._proof.has_tombstones:
+            reasons = {*listing.kept, *map(self._why_kept, judged)}
+            self._keeps_tombstones = not reasons.isdisjoint(("unproven", "refused"))
         verdicts = [(self._why_kept(row), row) for row in judged]
         listing.kept.update(why for why, _ in verdicts if why)
         deleted = self._report.deleted

@@ -105,21 +105,29 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         )
 
     def marks(self) -> Marks:
+        [(sent, unsent, newest, other)] = self._by_mark("marks")
+        return Marks(sent, unsent, int(newest), other)
+
+    def _overtaken(self) -> Sequence[tuple[Any, ...]]:
+        return [tuple(map(decoded, row)) for row in self._by_mark("overtaken")]
+
+    def _by_mark(self, name: str) -> Sequence[tuple[Any, ...]]:
         session, layout = self._connected(), self._table.layout
         found = columns(session, self._table.table)
         row = self._row(found)
         moment = row.time if layout.timestamp else "0"
         if layout.id and layout.id in found and found[layout.id].kind in INTEGER_TYPES:
             moment = row.column(layout.id)
-        statement = load(_FILE, "marks").format(
+        statement = load(_FILE, name).format(
+            id=row.persistence_id,
+            tags=row.tags,
             journal_table=quoted(self._table.table),
             is_sent=row.is_sent,
             moment=moment,
             mark=row.sent_mark,
             unmarked=literal(UNMARKED),
         )
-        [(sent, unsent, newest, other)] = session.rows(statement)
-        return Marks(sent, unsent, int(newest), other)
+        return session.rows(statement)
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         session, table = self._connected(), self._table
@@ -141,9 +149,9 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         statement = self._statement("old_logged_rows" if self._reads_log else "old_copied_rows")
         params = _reader(self._table) | self._parameters() | {"limit": limit}
         blocks = self._connected().blocks(statement, BLOCK_ROWS, params)
-        for *location, key, event_id, pid, tags, is_sent, numbers in chain.from_iterable(blocks):
+        for *location, key, event_id, pid, tags, sent, null, numbers in chain.from_iterable(blocks):
             texts = decoded(event_id), decoded(pid), decoded(tags)
-            yield self._old_row(location, key, *texts, is_sent, numbers)
+            yield self._old_row(location, key, *texts, sent, null, numbers)
 
     def head(self, rows: Sequence[OldRow]) -> Position:
         session = self._connected()
@@ -221,6 +229,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "id": row.persistence_id,
             "tags": row.tags,
             "is_sent": row.is_sent,
+            "payload": row.payload,
             "is_event": row.is_event,
             "is_old": self._is_old(row),
             "collation": exact_collation(session),

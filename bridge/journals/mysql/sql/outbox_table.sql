@@ -7,6 +7,10 @@ SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
 FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark} AS mark
       FROM {journal_table} AS raw) AS marked
 
+-- name: overtaken
+SELECT CONVERT({id} USING binary), CONVERT({tags} USING binary) FROM {journal_table} AS raw
+GROUP BY 1, 2 HAVING MAX(IF({is_sent}, {moment}, NULL)) > MIN(IF({is_sent}, NULL, {moment}))
+
 -- name: tag_lists
 SELECT DISTINCT tag_list FROM (SELECT LEFT(CONVERT({tags} USING binary), 65536) AS tag_list
                                FROM {journal_table} AS raw LIMIT %(limit)s) AS chosen LIMIT 1000
@@ -46,7 +50,7 @@ WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
 -- name: described
 {key}, CONVERT(LEFT({event_id}, 100) USING binary), CONVERT({id} USING binary),
-LEFT(CONVERT({tags} USING binary), 65536), {is_sent}
+LEFT(CONVERT({tags} USING binary), 65536), {is_sent}, {payload} IS NULL
 
 -- name: copied_number
 (SELECT known.number FROM bridge_keys AS known WHERE known.event_key = {event_key} LIMIT 1)

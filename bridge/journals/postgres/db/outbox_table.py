@@ -58,21 +58,22 @@ def receipt_names(table: JournalTable) -> dict[str, sql.Composable]:
     return {"before": before, "app": app, "reader": reader, "receipt": receipt}
 
 
-def _marks(conn: _Conn, table: JournalTable) -> TupleRow:
-    layout = table.layout
+def _marks(conn: _Conn, table: JournalTable, name: str = "marks") -> list[TupleRow]:
+    layout, columns = table.layout, event_columns(table, "raw")
     is_bare = layout.timestamp and not reference(layout.timestamp).members
     has_moment = table.rising_id or (is_bare and layout.time_format != "text")  # before `init`
     statement = compose(
         _FILE,
-        "marks",
+        name,
+        id=sql.SQL(columns["persistence_id"]),
+        tags=sql.SQL(columns["tags"]),
         rows=application_rows(table),
         is_sent=sql.SQL(is_sent(layout, "raw")),
-        moment=sql.SQL(event_columns(table, "raw")["moment"] if has_moment else "0"),
+        moment=sql.SQL(columns["moment"] if has_moment else "0"),
         mark=sql.Identifier("raw", layout.sent.column if layout.sent else ""),
         unmarked=sql.Literal(UNMARKED),
     )
-    [found] = conn.execute(statement.encode())
-    return found
+    return conn.execute(statement.encode()).fetchall()
 
 
 def _tags(conn: _Conn, table: JournalTable, row_limit: int) -> list[str]:
@@ -104,7 +105,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
 
     def marks(self) -> Marks:
         with self._session() as conn:
-            found = [_marks(conn, table) for table in self._table.by_group]
+            found = [_marks(conn, table)[0] for table in self._table.by_group]
         sent, unsent, moments, others = zip(*found, strict=True)
         return Marks(sum(sent), sum(unsent), max(moments), max(filter(None, others), default=None))
 
@@ -171,6 +172,10 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         with self._session() as conn:
             self._delete(conn, "delete_receipts", {"entries": list(entries)})
 
+    def _overtaken(self) -> Sequence[TupleRow]:
+        with self._session() as conn:
+            return [row for one in self._table.by_group for row in _marks(conn, one, "overtaken")]
+
     def _receipts(self, keys: Sequence[str]) -> Sequence[TupleRow]:
         return self._rows("receipts", keys=list(keys))
 
@@ -206,6 +211,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         parts |= receipt_names(table) | {
             "journal": parameter_safe(table.schema, table.table),
             "outbox": parameter_safe(table.read_schema, table.read_table),
+            "payload": parameter_safe("raw", reference(table.layout.payload).column),
             "purged": parameter_safe(table.home, PURGED_TABLE),
             "is_old": self._is_old(with_parameters(sql.SQL(columns["timestamp"]))),
         }

@@ -7,6 +7,10 @@ SELECT count(*) FILTER (WHERE is_sent), count(*) FILTER (WHERE NOT is_sent),
 FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark}::text COLLATE "C" AS mark
       FROM {rows} AS raw) AS marked
 
+-- name: overtaken
+SELECT {id}, {tags} FROM {rows} AS raw GROUP BY 1, 2
+HAVING max({moment}) FILTER (WHERE {is_sent}) > min({moment}) FILTER (WHERE NOT {is_sent})
+
 -- name: tag_lists
 SELECT DISTINCT tag_list FROM (SELECT {tags} AS tag_list FROM {rows} AS raw LIMIT {limit}) AS chosen
 WHERE octet_length(tag_list) <= 65536 AND ({invalid}) IS NOT TRUE LIMIT 1000
@@ -28,7 +32,7 @@ AND {time} < extract(epoch FROM now()) * 1000 - %(age_ms)s
 -- name: old_rows
 SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
        CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
-       {is_sent}, {numbers}
+       {is_sent}, {payload} IS NULL, {numbers}
 FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
 -- name: copied_number
