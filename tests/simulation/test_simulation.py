@@ -80,6 +80,10 @@ _ONCE_FAILED = {
         Plan.of_seed(7338).without_compaction(),
         {"lost_marks", "unmarked"},
     ),
+    "a new shard took a sibling's stale cursor for a restore": (
+        Plan.of_seed(3241),
+        {"stale_leader"},
+    ),
     "the oracle took a commit under way at a second failover for one on the new primary": (
         _alone(944),
         {"failover_refused"},

@@ -268,7 +268,8 @@ class RelayInstance:
                 run.join(self._settings.stall_ms)
                 self._collect_result(shard, run)
         if self._failures and not self._stopping:
-            raise next(iter(self._failures.values())).error
+            # What needs an operator comes before an outage.
+            raise min(self.failures.values(), key=lambda e: isinstance(e, UnavailableError))
 
     def _prepare(self) -> None:
         """Prepare the shards, with retries: a broker outage may be why this process restarted."""

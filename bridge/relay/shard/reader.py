@@ -87,6 +87,13 @@ class ShardOutput:
         return rows, [*self.catalog.identities(names), *heads], smallest
 
 
+class _SiblingRejectedError(UnavailableError):
+    """Ends a new shard's run, and leaves it to the other shard to call for an operator.
+
+    An outdated broker may have shown an old cursor, which only that cursor's shard can rule out.
+    """
+
+
 class ShardReader:
     """Reads and encodes rows; not thread-safe.
 
@@ -140,6 +147,8 @@ class ShardReader:
                     return self._read_parked(effect)
                 case RenewWitness():
                     return WitnessRenewed(self._journal.renew_witness(effect.committed))
+        except _SiblingRejectedError as e:
+            return Failed(Verdict.STOP, e)
         except BridgeError as e:
             return failed(e)
 
@@ -189,13 +198,15 @@ class ShardReader:
             try:
                 self._journal.attach(sibling)
                 return
-            except OperatorError:
+            except OperatorError as e:
                 if self._accepts_later_witness(sibling):
                     return
                 # Its relay may have renewed its witness twice since its cursor was read.
                 before, sibling = sibling, self._siblings.any()
                 if sibling is None or sibling.identity == before.identity:
-                    raise
+                    what = f"the cursor of shard {before.shard} is outdated, or else {e.what}"
+                    hint = "if this lasts, restart the relay of that shard, and follow its hint"
+                    raise _SiblingRejectedError(what, hint, code="kafka-unavailable") from e
 
     def _accepts_later_witness(self, sibling: Cursor) -> bool:
         """A later cursor that lacked its marker may have replaced the sibling's witness."""
