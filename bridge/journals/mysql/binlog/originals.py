@@ -108,16 +108,17 @@ class BinlogOriginals:
         read, values = zip(*map(by_name.__getitem__, names), strict=True)
         logged = RowValues(values, read, _size(values))
         committed = CommittedRow(logged, copy.timestamp_ms, ("", 0))
-        return remapped(copy, evaluator.events([committed], copy.sequence_nr))
+        return remapped(copy, evaluator.events([committed], 0))
 
     def _connect(self) -> MysqlSession:
         return connect(self._url, f"mapping parked rows of journal {self._table.table}")
 
 
 def _decoded_image(image: RowImage) -> Iterator[_Pair]:
-    body = BytesIO(image.data)
-    nulls = int.from_bytes(body.read((len(image.columns) + 7) // 8), "little")
-    for at, column in enumerate(image.columns):
+    logged, data = image
+    body = BytesIO(data)
+    nulls = int.from_bytes(body.read((len(logged) + 7) // 8), "little")
+    for at, column in enumerate(logged):
         if nulls >> at & 1:
             yield column, None
             continue
@@ -125,7 +126,7 @@ def _decoded_image(image: RowImage) -> Iterator[_Pair]:
         skipper(column)(body)
         with suppress(ValueError, LookupError, zlib.error):
             read = value_reader(column, BACKFILL_BYTES, is_id=False)
-            if isinstance(value := read(BytesIO(image.data[start : body.tell()])), int | bytes):
+            if isinstance(value := read(BytesIO(data[start : body.tell()])), int | bytes):
                 yield column, value
 
 

@@ -53,21 +53,18 @@ def plain_values(data: bytes, fields: Sequence[Field], width: int) -> list[list[
     """
     rows, at, end = [], 0, len(data)
     null_bytes = (len(fields) + 7) // 8
+    last_nulls, present = 0, fields
     try:
         while at < end:
             nulls = data[at] if null_bytes == 1 else _little(data[at : at + null_bytes])
             at += null_bytes
             values: list[Any] = [None] * width
-            for slot, unpack, size, has_length in fields:
-                if not nulls & 1:
-                    [value] = unpack(data, at)
-                    at += size
-                    if has_length:
-                        values[slot] = data[at : at + value]
-                        at += value
-                    else:
-                        values[slot] = value
-                nulls >>= 1
+            if nulls != last_nulls:
+                last_nulls, present = nulls, _not_null(fields, nulls)
+            for slot, unpack, size, has_length in present:
+                [value] = unpack(data, at)
+                at += size
+                values[slot] = data[at : (at := at + value)] if has_length else value
             values[-1] = at
             rows.append(values)
     except struct.error:
@@ -75,6 +72,10 @@ def plain_values(data: bytes, fields: Sequence[Field], width: int) -> list[list[
     if at != end:
         raise ValueError(_WRONG_LENGTH)
     return rows
+
+
+def _not_null(fields: Sequence[Field], nulls: int) -> Sequence[Field]:
+    return [field for bit, field in enumerate(fields) if not nulls >> bit & 1]
 
 
 def _is_plain(column: LoggedColumn) -> bool:

@@ -59,11 +59,8 @@ BinlogRow = tuple[RawRow, Content | None]
 """A raw row without its sort key, and its content unless all its values are small."""
 
 
-class RowImage(NamedTuple):
-    """A whole row as it is logged, for the copy of a parked event."""
-
-    columns: Sequence[LoggedColumn]
-    data: bytes
+RowImage = tuple[Sequence[LoggedColumn], bytes]
+"""A whole row as it is logged, for the copy of a parked event: its columns, and its bytes."""
 
 
 class RowValues(NamedTuple):
@@ -77,8 +74,7 @@ class RowValues(NamedTuple):
 
 LoggedRow = BinlogRow | RowValues
 
-# These run for every event, and a named tuple's own constructor is twice as slow.
-_new_image: Callable[[tuple[object, ...]], RowImage] = partial(tuple.__new__, RowImage)
+# This runs for every event, and a named tuple's own constructor is twice as slow.
 _new_values: Callable[[tuple[object, ...]], RowValues] = partial(tuple.__new__, RowValues)
 
 _Renames = Callable[[], Generator[Mapping[str, str], None, None]]
@@ -244,7 +240,7 @@ class RowDecoder:
         for values in found:
             image, size = None, 0
             if is_kept:
-                image = _new_image((self._all_columns, data[start : values[-1]]))
+                image = self._all_columns, data[start : values[-1]]
                 size, start = values[-1] - start, values[-1]
             if not (is_kept and fields):  # a converted value may be larger than the logged one
                 size = max(size, sum([len(value) for value in values if type(value) is bytes]))

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
+from io import BufferedReader
 from typing import Any
 
 import pymysql
@@ -33,6 +34,9 @@ from bridge.redact import redact
 __all__ = ["BinlogStream"]
 
 HEARTBEAT_S = 10
+
+_BUFFER_BYTES = 262_144
+"""With PyMySQL's 8 kB, the thread would wait for the interpreter lock after every few rows."""
 
 _GONE = 1236
 _ACCESS_DENIED = frozenset({1045, 1227})
@@ -145,7 +149,9 @@ class BinlogStream:
             self._connections.append(mysql.connect(pymysql, settings))
         except pymysql.Error as e:  # here, access is denied to the login, and not to the log
             raise self._error(e, logged_in=False) from None
-        return self._connections[-1]
+        connection = self._connections[-1]
+        connection._rfile = BufferedReader(connection._rfile.detach(), _BUFFER_BYTES)
+        return connection
 
     def _await_first_event(self, library: Any) -> None:
         """Wait for the server to refuse the dump, or to name its first file."""

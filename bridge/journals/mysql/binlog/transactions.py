@@ -9,8 +9,9 @@ The rows of an XA transaction are logged when it is prepared. They count as rows
 so a position needs no list of prepared transactions: a reader looks back for those it has not seen.
 """
 
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import count, repeat
 from typing import Any, Protocol
 
@@ -48,6 +49,9 @@ Step = tuple[JournalRow | CommittedRow | None, int, GtidState, int]
 """A row, or None at the end of a transaction; its size in bytes; and the fields of the
 `BinlogPosition` after it, which is too slow to create for each row.
 """
+
+# This runs for every event, and a named tuple's own constructor is twice as slow.
+_new_row: Callable[[tuple[object, ...]], CommittedRow] = partial(tuple.__new__, CommittedRow)
 
 _ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
 _LOOK_BACK = (100, 10_000, 1_000_000)
@@ -336,12 +340,8 @@ class Transactions:
                 if number <= known:
                     continue
                 if isinstance(logged, RowValues):
-                    yield (
-                        CommittedRow(logged, committed_ms, (before, number)),
-                        logged.size,
-                        taken,
-                        number,
-                    )
+                    committed = _new_row((logged, committed_ms, (before, number)))
+                    yield committed, logged.size, taken, number
                 else:
                     values, content = logged
                     raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
@@ -352,6 +352,8 @@ class Transactions:
         self, rows: Sequence[LoggedRow], before: str, number: int
     ) -> tuple[list[JournalRow], Sequence[int]] | None:
         """Return the events and sizes of the rows after `number`; None if any is unusual."""
+        if not rows or isinstance(rows[0], RowValues):
+            return None
         plain = [row[0] for row in rows if not isinstance(row, RowValues) and row[1] is None]
         if len(plain) < max(len(rows), MANY_ROWS):
             return None
