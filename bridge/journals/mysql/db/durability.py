@@ -41,15 +41,17 @@ def log_positions(session: MysqlSession) -> tuple[int, int] | None:
     return (status["innodb_lsn_current"], status["innodb_lsn_flushed"]) if status else None
 
 
-def make_durable(session: MysqlSession, relay: tuple[str, str]) -> None:
+def make_durable(session: MysqlSession, relay: tuple[str, str], *, by_commit: bool = False) -> None:
     """Wait until everything that was visible at the call is on disk.
 
     Args:
         relay: (app, journal), whose row in `bridge_state` is written to force a flush.
+        by_commit: the server flushes at each commit, and has a binary log. Then it flushes only
+            the prepare, so asking for the positions would nearly always be in vain.
     """
-    positions = log_positions(session)
+    positions = None if by_commit else log_positions(session)
     if positions is None:
-        # A commit flushes all earlier ones; `inspect` has checked the setting for that.
+        # A commit flushes all earlier ones; on MySQL, `inspect` has checked the setting for that.
         _commit_something(session, relay)
         return
     wanted, flushed = positions

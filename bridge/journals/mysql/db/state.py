@@ -55,12 +55,17 @@ def is_read_only(session: MysqlSession) -> bool:
     return _role(session)[0]
 
 
-def require_primary(session: MysqlSession, expected: int | None = None) -> None:
+def require_primary(
+    session: MysqlSession, expected: int | None = None, role: Sequence[object] = ()
+) -> None:
     """Raise unless the session leads to a writable server, with the timeline `expected` if given.
 
     A switch-over need not end a session: the server only becomes read-only, or a proxy moves it.
+
+    Args:
+        role: the result of the statement `role`, if the caller has just selected it.
     """
-    read_only, found = _role(session)
+    read_only, found = _role(session, role)
     if read_only:
         raise SetupError(
             "MySQL: the server is read-only, as a replica is",
@@ -71,9 +76,9 @@ def require_primary(session: MysqlSession, expected: int | None = None) -> None:
         raise outage("MySQL: the connection now leads to another primary")
 
 
-def _role(session: MysqlSession) -> tuple[bool, int]:
+def _role(session: MysqlSession, known: Sequence[Any] = ()) -> tuple[bool, int]:
     statement = load("state", "role_mariadb" if session.is_mariadb else "role_mysql")
-    [(*flags, server)] = session.rows(statement)
+    *flags, server = known or session.rows(statement)[0]
     read_only = any(str(flag) not in {"OFF", "0"} for flag in flags)
     if session.is_mariadb:
         return read_only, int(server)

@@ -36,12 +36,16 @@ class OutboxWatch:
         self._next_s = 0.0
         self._version = self._inspect()
 
-    def check(self, system: str, *, has_rows: bool) -> None:
-        """Raise unless the triggers have copied every row since the identifier was `system`."""
+    def check(self, system: str, *, has_rows: bool, uncopied: bool | None = None) -> None:
+        """Raise unless the triggers have copied every row since the identifier was `system`.
+
+        Args:
+            uncopied: the result of `has_uncopied`, if the caller has just selected it.
+        """
         now_s = time.monotonic()
         if not has_rows and now_s < self._next_s:
             return
-        if self._current() != self._version:
+        if self._current(uncopied) != self._version:
             version = self._inspect()
             state = read_state(self._session, "", self._table.table)
             require_uninterrupted(self._table.table, system, state)
@@ -67,7 +71,7 @@ class OutboxWatch:
                 return OperatorError(what, RESTORE_TRIGGER, code="database-changed")
         return unfit
 
-    def _current(self) -> list[object]:
+    def _current(self, uncopied: bool | None = None) -> list[object]:
         session, found = self._session, list[object]()
         listing = load("trigger", "version")
         for trigger, table in self._table.triggers.items():
@@ -78,7 +82,7 @@ class OutboxWatch:
             # fast, but needs the TRIGGER privilege; MariaDB lists triggers to any writer.
             shown = _unless_refused(session.rows, f"SHOW CREATE TRIGGER {quoted(trigger)}")
             found.append(shown or set(session.rows(listing, {"table": table})))
-        found.append(_unless_refused(has_uncopied, session))
+        found.append(_unless_refused(has_uncopied, session) if uncopied is None else uncopied)
         return found
 
 

@@ -5,6 +5,7 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from typing import Any
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
@@ -19,13 +20,13 @@ from bridge.journals.mysql.db.open_transactions import TransactionList, can_list
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, read_state, require_primary
-from bridge.journals.mysql.db.statements import MysqlStatements
+from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
 from bridge.journals.mysql.polling.outbox import MysqlPurgedEvents
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.mysql.setup.older_rows import require_same_columns, reserved
-from bridge.journals.mysql.setup.trigger_definitions import REPEATED
+from bridge.journals.mysql.setup.trigger_definitions import REPEATED, UNCOPIED
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
@@ -52,6 +53,20 @@ class _Open:
     backfill: MysqlBackfill
     transactions: TransactionList | None
     watch: OutboxWatch | None
+    after_page: str
+
+
+def _after_page(session: MysqlSession, sql: MysqlStatements, *, has_outbox: bool) -> str:
+    def columns_of(file: str, name: str) -> str:
+        return load(file, name).partition("SELECT ")[2]
+
+    return sql.get(
+        "read",
+        "after_page",
+        has_uncopied=columns_of("trigger", "has_uncopied") if has_outbox else "FALSE",
+        gtids=columns_of("state", "gtids_mariadb") if session.is_mariadb else "NULL",
+        role=columns_of("state", "role_mariadb" if session.is_mariadb else "role_mysql"),
+    )
 
 
 def _wanted(above: int, missing: IdRanges) -> str:
@@ -74,6 +89,7 @@ class MysqlDatabase:
         self._system = ""
         self._timeline: int | None = None
         self._last_row: SentinelEvent | None = None
+        self._server: Sequence[Any] = ()  # from `_check_page` until `make_durable`
 
     def connect(self) -> None:
         session = connect(self._url, f"journal {self.display_name}")
@@ -90,9 +106,11 @@ class MysqlDatabase:
             require_fit(session, self._table)
         sql = reading_statements(session, self._table, self._limits)
         rows = RowFetcher(session, self._table.row_maker, sql)
-        self._last_row = None
+        self._last_row, self._server = None, ()
         transactions = TransactionList(session) if can_list_transactions(session) else None
-        return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), transactions, watch)
+        backfill = MysqlBackfill(session, sql, rows)
+        after_page = _after_page(session, sql, has_outbox=watch is not None)
+        return _Open(session, sql, rows, backfill, transactions, watch, after_page)
 
     def backfill_beginning(self) -> BackfillPosition:
         """Return the first position of the backfill."""
@@ -178,9 +196,10 @@ class MysqlDatabase:
         else:
             statement = live.sql.get("read", "page", wanted=_wanted(above, missing))
         rows, more = live.rows.page(statement, params, limits)
-        self._watch(has_rows=bool(rows))
         if rows:
-            self._require_same_ids(rows[-1])
+            self._check_page(rows[-1])
+        else:
+            self._watch(has_rows=False)
         return rows, more
 
     def has_rows(self, above: int, missing: IdRanges) -> bool:
@@ -189,6 +208,8 @@ class MysqlDatabase:
         if len(missing.ranges) > MAX_INLINE_GAPS:
             return True
         self._watch(has_rows=False)
+        if not missing:  # this costs the server a quarter less
+            return int(live.session.value(live.sql.get("read", "highest_row"))) > above
         return bool(
             live.session.rows(live.sql.get("read", "probe", wanted=_wanted(above, missing)))
         )
@@ -216,12 +237,18 @@ class MysqlDatabase:
 
     def make_durable(self) -> str | None:
         session = self._live().session
-        require_primary(session, self._timeline)
-        make_durable(session, self._state.relay)
-        return self._state.log_position(session)
+        gtids, commit_flushes, *role = self._server or (None, False)
+        self._server = ()
+        require_primary(session, self._timeline, role)
+        make_durable(session, self._state.relay, by_commit=bool(commit_flushes))
+        if gtids is None:  # MySQL may show a row before its GTID, so it is asked after the commit
+            return self._state.log_position(session)
+        return str(gtids) or None
 
-    def duplicate_filter(self) -> DuplicateFilter:
+    def duplicate_filter(self) -> DuplicateFilter | None:
         """Return a new filter for events that were purged before; valid for this connection."""
+        if self._table.has_keys:  # the trigger finds repeats, and gives each copy a new number
+            return None
         live = self._live()
         return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql))
 
@@ -256,11 +283,16 @@ class MysqlDatabase:
         if watch := self._live().watch:
             watch.check(self._system, has_rows=has_rows)
 
-    def _require_same_ids(self, row: JournalRow) -> None:
-        """Raise if the table was recreated since the last page, and its ids restarted."""
-        if self._last_row is not None:
-            for found in self.events_with([self._last_row[0]]):
-                require_same_event(self.display_name, self._last_row, found)
+    def _check_page(self, row: JournalRow) -> None:
+        """Raise if the trigger has missed rows, or the ids have restarted since the last page."""
+        live, earlier = self._live(), self._last_row
+        params = {"id": earlier[0] if earlier else 0, "uncopied": UNCOPIED}
+        [(pid, number, uncopied, *server)] = live.session.rows(live.after_page, params)
+        if live.watch:
+            live.watch.check(self._system, has_rows=True, uncopied=bool(uncopied))
+        if earlier and pid is not None:
+            require_same_event(self.display_name, earlier, (earlier[0], pid, number))
+        self._server = server
         self._last_row = (*row.place, *row[:2])
 
     def _live(self) -> _Open:

@@ -50,6 +50,13 @@ ORDER BY journal.age, journal.row_key
 -- name: probe
 SELECT 1 FROM {read_table} FORCE INDEX (PRIMARY) WHERE {wanted} LIMIT 1
 
+-- name: after_page
+-- All that a page's checks can ask in one round trip, starting with an earlier page's last event.
+-- Beside an aggregate function, MariaDB 10.11 would show `read_only` as 0 while it is on.
+SELECT (SELECT {read_id} FROM {read_table} WHERE ordering = %(id)s),
+       (SELECT sequence_nr FROM {read_table} WHERE ordering = %(id)s), {has_uncopied}, {gtids},
+       @@GLOBAL.log_bin AND @@GLOBAL.innodb_flush_log_at_trx_commit = 1, {role}
+
 -- name: page_of_many
 -- Thousands of ranges in a condition take minutes to plan, or become a scan of the table.
 SELECT {columns}, ordering
