@@ -83,7 +83,7 @@ def assemble_relay(
         until_caught_up=until_caught_up,
         stall_ms=config.relay.stall_ms,
     )
-    purger = _purger(config, journal, brokers, runtime, observer or ShardObserver())
+    purger = _purger(config, journal, brokers, runtime, observer or ShardObserver(), factory)
     as_outage = partial(
         OutageClassifier(config.journals[journal].connection_url).as_outage,
         has_cursor=partial(_has_cursor, config, journal, brokers),
@@ -106,7 +106,12 @@ def _has_cursor(config: Config, journal: str, brokers: Brokers) -> bool:
 
 
 def _purger(
-    config: Config, journal: str, brokers: Brokers, runtime: ThreadRuntime, observer: ShardObserver
+    config: Config,
+    journal: str,
+    brokers: Brokers,
+    runtime: ThreadRuntime,
+    observer: ShardObserver,
+    shards: KafkaShardFactory,
 ) -> Purger:
     published = partial(published_by_all, config, journal, brokers)
     found: list[Purger] = []
@@ -118,7 +123,10 @@ def _purger(
             ProofReader(config, journal, brokers),
         )
         starts_now = config.journals[journal].start == "now"
-        found.append(TableCleaner(table, proof, runtime, observer.cleaned, starts_now=starts_now))
+        cleaner = TableCleaner(
+            table, proof, runtime, observer.cleaned, shards.has_backlog, starts_now=starts_now
+        )
+        found.append(cleaner)
     return Purgers(found)
 
 

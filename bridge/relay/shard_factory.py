@@ -15,7 +15,7 @@ from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.registry import open_health, open_journal
+from bridge.journals.registry import open_health, open_journal, open_outbox_table
 from bridge.kafka.admin.topic_risks import RiskLog
 from bridge.kafka.admin.topics import (
     cursor_topic_name,
@@ -53,6 +53,7 @@ from bridge.relay.shard.ports import RowFilter, StateReaders
 from bridge.relay.shard.prefetching_journal import PrefetchingJournal
 from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, TransactionLimits
 from bridge.relay.shard.reader import ShardOutput, ShardReader
+from bridge.relay.shard.receipts import ReceiptRecorder
 from bridge.relay.shard.runtime import Inbox, Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
@@ -93,6 +94,10 @@ class ReshardingStep:
     until: Position | None = None
     row_filter: RowFilter | None = None
     marks_late: bool = False
+
+
+_MYSQL_FIRST_PAUSE_MS = 8.0
+"""MySQL parses each poll anew, so quick ones would cost it more than the reads that find rows."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +172,7 @@ class KafkaShardFactory:
         )
         self._internal: tuple[TopicFacts, TopicFacts] | None = None
         self._heads: HeadRecords | None = None
+        self._readers: dict[int, PrefetchingJournal] = {}
         self._standbys: dict[int, Standby] = {}
         self._probed: Inbox[tuple[Exception] | tuple[()]] = runtime.inbox()
 
@@ -230,6 +236,10 @@ class KafkaShardFactory:
         while self._standbys:
             self._standbys.popitem()[1].close()
 
+    def has_backlog(self) -> bool:
+        """Return whether a shard of this process has yet to reach the journal's end."""
+        return any(reader.has_backlog for reader in self._readers.copy().values())
+
     def driver(self, shard: int) -> RelayDriver:
         config, journal, runtime = self._config, self._journal, self._runtime
         output, settings = self._output(shard), self._settings(shard)
@@ -243,8 +253,9 @@ class KafkaShardFactory:
             rows = StartCheckedJournal(rows, config, journal)
         if can_be_cleaned(config.journals[journal]):
             rows = FilterRecorder(rows, config, journal, shard)
+        receipts = self._receipts(rows, shard)
         reader = ShardReader(
-            self._wrapped(rows),
+            self._wrapped(receipts or rows, shard),
             output,
             self._state_readers(shard),
             owned,
@@ -252,7 +263,7 @@ class KafkaShardFactory:
             runtime,
             self._step.row_filter if self._step else None,
         )
-        publisher = self._publisher(owned, clients, output.heads)
+        publisher = self._publisher(owned, clients, output.heads, receipts)
         outages = OutageClassifier(
             config.journals[journal].connection_url,
             settings.start_limit_ms if self._role.until_caught_up else math.inf,
@@ -297,7 +308,11 @@ class KafkaShardFactory:
         return ShardOutput(encoder, catalog, parking, BATCH_BYTES, heads, routing, schema_ids)
 
     def _publisher(
-        self, shard: Shard, clients: ShardClients, heads_topic: TopicIdentity | None
+        self,
+        shard: Shard,
+        clients: ShardClients,
+        heads_topic: TopicIdentity | None,
+        receipts: ReceiptRecorder | None,
     ) -> ShardPublisher:
         number, group, runtime = shard.number, self._role.membership, self._runtime
         publisher, cursors = clients.publisher, clients.cursors
@@ -306,11 +321,13 @@ class KafkaShardFactory:
         heads = None
         if self._heads is not None and clients.heads is not None:
             heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
+        facts = self._brokers.topics.facts
+        recovery = TransactionRecovery(publisher, cursors, tails, facts, scope, runtime)
+        if receipts is not None:
+            recovery.writer.before_commit = receipts.await_stored
         return ShardPublisher(
             publisher,
-            TransactionRecovery(
-                publisher, cursors, tails, self._brokers.topics.facts, scope, runtime
-            ),
+            recovery,
             cursors,
             self._state_readers(number),
             None if group is None else _GroupOwnership(group, number, self._role.gate),
@@ -331,11 +348,20 @@ class KafkaShardFactory:
             partial(later_witness_of, KafkaTails(settings), self._cursor_topic),
         )
 
-    def _wrapped(self, journal: JournalReader) -> JournalReader:
+    def _receipts(self, rows: JournalReader, shard: int) -> ReceiptRecorder | None:
+        journal = self._config.journals[self._journal]
+        if journal.delete_after_ms is None or not journal.capabilities.numbers_events:
+            return None
+        table = partial(open_outbox_table, self._config, self._journal)
+        return ReceiptRecorder(rows, table, self._runtime, records_pages=shard == 0)
+
+    def _wrapped(self, journal: JournalReader, shard: int) -> JournalReader:
         if self._step is not None and self._step.until is not None:
             return BoundedJournal(journal, self._step.until)
-        # A watermark reader schedules its own scans and pauses.
-        return journal if self._heads else PrefetchingJournal(journal, self._runtime)
+        if self._heads:  # a watermark reader schedules its own scans and pauses
+            return journal
+        reader = self._readers[shard] = PrefetchingJournal(journal, self._runtime)
+        return reader
 
     def _may_park(self) -> int:
         """Return how many events may be parked to wait for the registry; the others block.
@@ -402,6 +428,8 @@ class KafkaShardFactory:
         if self._step is not None and self._step.row_filter is not None:
             return replace(settings, idle_commit_ms=0)
         journal = self._config.journals[self._journal]
+        if journal.database == "mysql" and not journal.capabilities.reads_log:
+            settings = replace(settings, first_pause_ms=_MYSQL_FIRST_PAUSE_MS)
         if journal.capabilities.reads_log or journal.delete_after_ms is not None:
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from bridge.core.model.numbering import numbered
+from bridge.core.model.numbering import counted, last_number, with_numbers
 from bridge.envelope.event_copies import copied_number, copied_rows
 from bridge.errors import UnavailableError
 from bridge.kafka.memory.adapters import translated_errors
@@ -21,7 +21,8 @@ class WithoutNumbers:
         return replace(self._journal.attach(cursor), recent=())
 
     def read(self, position, *, settle):
-        return numbered(self._journal.read(position, settle=settle))
+        page = self._journal.read(position, settle=settle)
+        return counted(replace(page, rows=with_numbers(page.rows, last_number(page.window) + 1)))
 
     def read_entity(self, *_):
         return [], False

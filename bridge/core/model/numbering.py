@@ -18,12 +18,7 @@ from bridge.core.model.positions import (
 )
 from bridge.core.model.rows import JournalRow, Page, UnreadableRow, new_row
 
-__all__ = ["counted", "last_number", "numbered", "numbered_places", "with_numbers"]
-
-
-def numbered(page: Page) -> Page:
-    """Return a page of the log with its events numbered, counting on from its window."""
-    return counted(replace(page, rows=with_numbers(page.rows, last_number(page.window) + 1)))
+__all__ = ["counted", "last_number", "numbered_places", "with_numbers"]
 
 
 def counted(page: Page) -> Page:

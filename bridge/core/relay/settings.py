@@ -18,6 +18,7 @@ class RelaySettings:
 
     Attributes:
         owner: this process's unique name.
+        first_pause_ms: the pause after the first empty poll.
         poll_growth: the factor between the pauses after two empty polls. With the default, a pause
             is about a fifth of the time since the last row, until it reaches `poll_interval_ms`.
         start_limit_ms: how long a server may be unreachable before the first success.
@@ -45,6 +46,7 @@ class RelaySettings:
     until_caught_up: bool = False
     shard: int = 0
     shards: int = 1
+    first_pause_ms: float = 1.0
     poll_growth: float = 1.2
     start_limit_ms: float = 30_000
     witness_period_ms: float = 5_000

@@ -9,7 +9,6 @@ from bridge.errors import OperatorError
 
 __all__ = ["Timers"]
 
-_FIRST_POLL_MS = 1.0
 _LOG_WAIT_MS = 500.0
 """The longest wait for a log's next row. The read after it checks the preconditions."""
 
@@ -28,7 +27,7 @@ class Timers:
         self._settings = settings
         self._topics_at_ms = self._witness_at_ms = self.poll_at_ms = now_ms
         self._witness_used = False
-        self._pause_ms = _FIRST_POLL_MS
+        self._pause_ms = self._settings.first_pause_ms
         self._may_defer = self._is_pending = False
         self._checking: Cursor | None = None
         self._matched: Cursor | None = None
@@ -96,7 +95,7 @@ class Timers:
 
     def rows_read(self) -> None:
         """Record a poll that has found rows or waited for them; the next may follow at once."""
-        self._pause_ms = _FIRST_POLL_MS
+        self._pause_ms = self._settings.first_pause_ms
 
     def nothing_read(self, now_ms: float) -> None:
         """Record an empty poll, and back off up to the poll interval."""

@@ -2,11 +2,11 @@
 
 This is not `bridge.journals.ports.outbox`, which purges bridge's own copies.
 
-A trigger records each row's digest with its number. A log's reader stores the same as a receipt in
-`bridge_before`, before it returns the row's event. A row that has bypassed them has no number.
+A trigger records each row's digest with its number. With a log, the relay stores the same as a
+receipt in `bridge_before`, before its cursor passes the row. A row that bypassed both has none.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from bridge.core.clean_up import OldRow
@@ -47,7 +47,7 @@ class Marks(NamedTuple):
 class OutboxTable(Protocol):
     """Used by one thread at a time; the first call connects.
 
-    All methods raise errors of :mod:`bridge.errors`; after one, only `close` may be called.
+    All methods raise errors of :mod:`bridge.errors`; after one, `close` must be called next.
     """
 
     def marks(self) -> Marks:
@@ -100,8 +100,14 @@ class OutboxTable(Protocol):
             RowRefusedError: none was deleted, because one of them cannot be.
         """
 
-    def add_receipts(self, keys: Sequence[str], number: int) -> None:
-        """Record a number for the rows with these digests, in a table that is read from a log."""
+    def add_receipts(self, numbered_keys: Sequence[tuple[int, str]]) -> None:
+        """Record numbers for the rows with these digests, in a table that is read from a log."""
+
+    def prepare_receipts(self, events: Sequence[JournalRow]) -> Callable[[], None]:
+        """Return a call that records the numbers of a log's events. Any thread may prepare it."""
+
+    def split_bundles(self) -> bool:
+        """Make some of a backlog's receipts visible; return False if all were already."""
 
     def delete_receipts(self, keys: Sequence[str]) -> None:
         """Delete what `bridge_before` has for these digests; a trigger has nothing there."""

@@ -1,7 +1,10 @@
 """The part of the `OutboxTable` port that PostgreSQL and MySQL share."""
 
+import json
+import re
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 from bridge.core.clean_up import UNNUMBERED, OldRow
@@ -17,7 +20,7 @@ from bridge.journals.shared.row_mapper import RowMaker
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.verify_tags import tag_reader
 from bridge.journals.shared.witness import Witness
-from bridge.layouts import Layout
+from bridge.layouts import Layout, reference
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
 
@@ -43,11 +46,16 @@ RECEIPT_PREFIX: Final = "read:"
 Its number is negated, so that no backfill counts it.
 """
 
+_BUNDLED_FROM: Final = 1_000
+"""The receipts of so large a page share rows, which the clean-up splits after the backlog."""
+
 _MAX_HOUR: Final = 10_000_000
 """Release 0.4.0 stored the hour of the read, counted from 1970, in place of a receipt's number."""
 
 UNMARKED: Final = "^(false|0|)$|^[01][0-9]{3}-"
 """Matches the text of an unset flag or time. Some languages write an early date for none."""
+
+_UNSENDABLE = re.compile(r"[\0\ud800-\udfff]")
 
 _log = get_logger("bridge.journals")
 _log_limiter = LogRateLimiter(600.0)
@@ -93,6 +101,7 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         self._state = state
         self._installed = installed
         self._read_tags = tag_reader(layout)
+        self._id_header = reference(layout.identity or "").header
         self._age_ms = age_ms
         self._reads_log = reads_log
 
@@ -129,6 +138,28 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         found = dict(self._receipts([row.key for row in rows]))
         return [row._replace(numbers=self._numbers(found[row.key])) for row in rows]
 
+    def prepare_receipts(self, events: Sequence[JournalRow]) -> Callable[[], None]:
+        ids = [dict(event.metadata).get(self._id_header, "") for event in events]
+        if not "".join(ids).isprintable():  # a bad id must not fail the others' receipts
+            ids = [_UNSENDABLE.sub("?", one) for one in ids]
+        keys, numbers, payloads, *_ = zip(*events, strict=True)
+        is_bundled = numbers[-1] - numbers[0] + 1 == len(numbers) >= _BUNDLED_FROM
+        encoded = self._encode(ids, keys, payloads, numbers)
+        return partial(self._add, "add_bundles" if is_bundled else "add_receipts", encoded)
+
+    def split_bundles(self) -> bool:
+        entries = [entry for (entry,) in self._rows("bundles")] if self._reads_log else []
+        receipts: list[tuple[int, str]] = []
+        for _prefix, first, *keys in map(str.split, entries):
+            receipts += enumerate(keys, start=int(first))
+        if receipts:
+            self.add_receipts(receipts)
+            self._delete_entries(entries)
+        return bool(receipts)
+
+    def add_receipts(self, numbered_keys: Sequence[tuple[int, str]]) -> None:
+        self._rows("add_receipts_by_key", receipts=json.dumps(numbered_keys))
+
     def delete_receipts(self, keys: Sequence[str]) -> None:
         if self._reads_log:
             self._delete_entries([*keys, *(RECEIPT_PREFIX + key for key in keys)])
@@ -137,6 +168,18 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         if isinstance(position, BackfillPosition) and position.after is None:
             return 0
         return last_number(position) if self._reads_log else self._highest_copied(position)
+
+    @abstractmethod
+    def _rows(self, name: str, **params: object) -> Sequence[tuple[Any, ...]]:
+        """Execute a statement of `outbox_table.sql`."""
+
+    @abstractmethod
+    def _encode(self, *columns: Sequence[Any]) -> object:
+        """Encode the event ids, persistence ids, payloads and numbers of events for `_add`."""
+
+    @abstractmethod
+    def _add(self, name: str, encoded: Any) -> None:
+        """Execute a statement that adds receipts. Only warn if the role is not allowed to."""
 
     @abstractmethod
     def _delete_entries(self, entries: Sequence[str]) -> None:

@@ -63,8 +63,8 @@ class ReceiptWriter(TempDatabase):
             # A log's row need not have a number, so all get one that no event has: the time in s.
             number = int(time.time())
             found = self._select("SELECT key FROM rows GROUP BY key HAVING min(is_found)")
-            while keys := [key for (key,) in islice(found, BLOCK_ROWS)]:
-                table.add_receipts(keys, number)
+            while keys := [(number, key) for (key,) in islice(found, BLOCK_ROWS)]:
+                table.add_receipts(keys)
             tags = self._select("SELECT DISTINCT tag FROM rows WHERE is_found")
             add_verified(table, {tag: IdRanges.of([number]) for (tag,) in tags})
 

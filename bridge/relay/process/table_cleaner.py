@@ -34,6 +34,12 @@ PERIOD_MS = 5_000.0
 POLL_MS = 1_000.0
 """How often the cursors are read while listed rows wait for them."""
 
+GIVE_WAY_MS = 60_000.0
+"""How long it rests during a backlog. If that lasts longer, the table must not grow unchecked."""
+
+_BACKLOG_POLL_MS = 100.0
+_SPLIT_PAUSE_MS = 10.0
+
 RETRY_MS = 600_000.0
 """How long a row that the database has refused is left alone."""
 
@@ -85,6 +91,7 @@ class TableCleaner(PurgerThread):
         open_table: creates the adapter; called again after each failure.
         read_proof: returns the slowest cursor and its proof; None while no row may be deleted.
         observe: receives the report after each step, with the rows that the step has deleted.
+        has_backlog: returns whether the process is busy with publishing.
         starts_now: the journal has ``start: now``, so rows without proof are to be expected.
     """
 
@@ -94,6 +101,7 @@ class TableCleaner(PurgerThread):
         read_proof: Callable[[OutboxTable], tuple[Cursor, DeletionProof] | None],
         runtime: Runtime,
         observe: Callable[[CleanUpReport, int], None] = lambda _report, _rows: None,
+        has_backlog: Callable[[], bool] = lambda: False,
         *,
         starts_now: bool = False,
     ) -> None:
@@ -101,6 +109,8 @@ class TableCleaner(PurgerThread):
         self._open = open_table
         self._read_proof = read_proof
         self._observe = observe
+        self._has_backlog = has_backlog
+        self._rested_ms = 0.0
         self._log_unproven = _log.info if starts_now else _log.warning
         self._table: OutboxTable | None = None
         self._waiting: tuple[_Listing, Position] | None = None
@@ -122,6 +132,7 @@ class TableCleaner(PurgerThread):
 
     def step(self) -> float:
         """List rows, or delete the listed ones if that is safe; return the pause in ms."""
+        self._give_way()
         deleted = self._report.deleted
         try:
             self._table = table = self._table or self._open()
@@ -158,6 +169,8 @@ class TableCleaner(PurgerThread):
         return max(PERIOD_MS, _SCAN_PAUSE * self._scan_ms)
 
     def _list(self, table: OutboxTable) -> float:
+        if table.split_bundles():
+            return _SPLIT_PAUSE_MS
         began_ms, listing, count = self._runtime.clock_ms(), _Listing(), 0
         for row in table.old_rows(self._limit):
             count += 1
@@ -188,6 +201,11 @@ class TableCleaner(PurgerThread):
         cursor, self._proof = found
         if not has_passed(cursor.position, head):
             return POLL_MS
+        while table.split_bundles():
+            self._runtime.pause(_SPLIT_PAUSE_MS)
+            self._give_way()
+            if self._stopping:
+                return 0.0
         self._waiting = None
         judged = [*listing.proven]
         for rows in self._batches(listing.unproven):
@@ -286,11 +304,22 @@ class TableCleaner(PurgerThread):
     def _batches(self, items: Sequence[T]) -> Iterator[Sequence[T]]:
         """Yield the items of each transaction, and leave half of the time to others."""
         for first in range(0, len(items), DELETED_ROWS):
+            self._give_way()
             if self._stopping:
                 return
             began_ms = self._runtime.clock_ms()
             yield items[first : first + DELETED_ROWS]
             self._runtime.pause(self._runtime.clock_ms() - began_ms)
+
+    def _give_way(self) -> None:
+        while self._has_backlog():
+            if self._stopping or self._rested_ms >= GIVE_WAY_MS:
+                return
+            self._runtime.pause(_BACKLOG_POLL_MS)
+            self._rested_ms += _BACKLOG_POLL_MS
+        if self._rested_ms:  # the last pages are read, but not yet published
+            self._runtime.pause(min(self._rested_ms, POLL_MS))
+        self._rested_ms = 0.0
 
     def _drop(self) -> None:
         table, self._table, self._waiting = self._table, None, None

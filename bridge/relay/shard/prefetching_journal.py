@@ -27,9 +27,13 @@ class PrefetchingJournal:
     """Wraps a journal reader, which still gets one call at a time.
 
     Waiting for the database takes about as long as encoding a page, so the two should overlap.
+
+    Attributes:
+        has_backlog: rows follow the last page, or none has been read yet.
     """
 
     def __init__(self, journal: JournalReader, runtime: Runtime) -> None:
+        self.has_backlog = True
         self._journal = journal
         self._runtime = runtime
         self._thread: ReaderThread[Position, Page] | None = None
@@ -51,7 +55,8 @@ class PrefetchingJournal:
             raise fetched.outcome
         else:
             page = fetched.outcome
-        if (page.rows or page.skipped) and not page.drained:
+        self.has_backlog = bool(page.rows or page.skipped) and not page.drained
+        if self.has_backlog:
             self._prefetch(page.end)
         return page
 
@@ -71,6 +76,7 @@ class PrefetchingJournal:
         self._journal.interrupt()
 
     def close(self) -> None:
+        self.has_backlog = False
         thread, self._thread = self._thread, None
         if thread is None or thread.end():
             self._inbox, self._fetching, self._fetched = self._runtime.inbox(), False, None

@@ -63,6 +63,9 @@ class _Table:
             raise self.error
         return iter(self.with_receipts(list(self.rows.values())[:limit]))
 
+    def split_bundles(self):
+        return False
+
     def head(self, _rows):
         return WalPosition(self.lsn)
 
@@ -275,3 +278,11 @@ def test_an_orphaned_receipt_is_deleted_only_a_period_after_the_cursors_have_pas
     stage.clock.now_ms += ORPHANS_PERIOD_MS
     stage.rounds()
     assert list(stage.table.receipts) == ["not yet visible"]
+
+
+@pytest.mark.parametrize(("backlog_ms", "rested_ms"), [(0, 0), (5_000, 6_000), (10**9, 60_000)])
+def test_it_gives_way_to_a_backlog_but_not_for_ever(backlog_ms, rested_ms):
+    pauses = []
+    stage = _Stage([_row(1)], has_backlog=lambda: sum(pauses) < backlog_ms)
+    stage.clock.pause = pauses.append
+    assert (stage.rounds(), sum(pauses)) == ([], rested_ms)

@@ -10,9 +10,11 @@ import uuid
 from base64 import b64encode
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import chain, groupby
+from itertools import groupby
+from operator import attrgetter
 from typing import Any, NamedTuple
 
+from bridge.core.model.numbering import with_numbers
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError
@@ -21,7 +23,6 @@ from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.values import Value, Withheld
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions
-from bridge.journals.mysql.db.outbox_table import add_receipts
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.session import MysqlSession, TooDeepError
 from bridge.journals.mysql.db.statements import load
@@ -60,7 +61,6 @@ class RowEvaluator:
 
     Args:
         as_keys: give each event its `RowExpressions.listed_key` as the persistence id.
-        receipts: record the rows as read, if the table has a clean-up.
     """
 
     def __init__(
@@ -70,11 +70,9 @@ class RowEvaluator:
         limits: PageLimits,
         *,
         as_keys: bool = False,
-        receipts: bool = True,
     ) -> None:
         self._session = session
         self._table = table
-        self._adds_receipts = receipts and table.delete_after_ms is not None
         found, layout = columns(session, table.table), table.layout
         if (time := found.get(layout.timestamp or "")) and time.kind == "timestamp":
             layout = replace(layout, timezone=None)  # the log has it in UTC
@@ -94,20 +92,27 @@ class RowEvaluator:
         self._packet_bytes = int(session.value("SELECT @@max_allowed_packet"))
 
     def events(self, rows: Sequence[CommittedRow], first: int) -> list[JournalRow]:
-        """Return the events among the rows, in their order; receipts count on from `first`.
+        """Return the events among the rows, in their order.
+
+        Args:
+            first: the number of the first event; 0 leaves the events without numbers.
 
         Raises:
             OperatorError: a row's values do not fit in a statement.
         """
         events: list[JournalRow] = []
-        for _, group in groupby(rows, key=lambda row: id(row.logged.columns)):
+        for _, group in groupby(rows, key=attrgetter("logged.columns")):
             alike = list(group)
-            number = first and first + len(events)  # 0: they are read again, and have receipts
-            events += self._converted_here(alike) or self._converted_by_server(alike, number)
+            number = first + len(events) if first and self._table.numbers_events else None
+            events += self._converted_here(alike, number) or self._converted_by_server(
+                alike, number
+            )
         return events
 
-    def _converted_here(self, alike: Sequence[CommittedRow]) -> list[JournalRow] | None:
-        if self._as_keys or self._adds_receipts:  # only the server computes their digests
+    def _converted_here(
+        self, alike: Sequence[CommittedRow], first: int | None
+    ) -> list[JournalRow] | None:
+        if self._as_keys:  # only the server computes their digests
             return None
         rows, committed_ms, places = zip(*alike, strict=True)
         by_column = zip(*[row.values for row in rows], strict=True)
@@ -115,7 +120,7 @@ class RowEvaluator:
             column.name.lower(): (column, values)
             for column, values in zip(rows[0].columns, by_column, strict=False)
         }
-        if Withheld in map(type, chain.from_iterable(values for _, values in logged.values())):
+        if any(Withheld in set(map(type, values)) for _, values in logged.values()):
             return None
         types, printed = {}, {}
         for name in self._names:
@@ -124,16 +129,15 @@ class RowEvaluator:
             is_time = column.type_name in ("DATETIME", "TIMESTAMP")
             types[name] = PlainType.TIME if is_time else _PLAIN_TYPES.get(kind)
             printed[name] = _printed(values, kind)
-        return self._plain.events(LoggedColumns(types, printed, committed_ms, places))
+        return self._plain.events(LoggedColumns(types, printed, committed_ms, places), first)
 
-    def _converted_by_server(self, alike: Sequence[CommittedRow], first: int) -> list[JournalRow]:
-        found = [pair for block in _blocks(alike) for pair in self._events(block)]
-        if found and first and self._adds_receipts:
-            add_receipts(self._session, self._table, [key for _, key in found], first)
-        return [event for event, _ in found]
+    def _converted_by_server(
+        self, alike: Sequence[CommittedRow], first: int | None
+    ) -> list[JournalRow]:
+        events = [event for block in _blocks(alike) for event in self._events(block)]
+        return events if first is None else with_numbers(events, first)
 
-    def _events(self, rows: Sequence[CommittedRow]) -> Iterator[tuple[JournalRow, str]]:
-        """Yield each event with the digest for its receipt, if it gets one."""
+    def _events(self, rows: Sequence[CommittedRow]) -> Iterator[JournalRow]:
         logged = rows[0].logged.columns
         names = [column.name.lower() for column in logged]
         kinds = {name: self._kind(column) for name, column in zip(names, logged, strict=True)}
@@ -151,7 +155,7 @@ class RowEvaluator:
             for row in rows
         ]
         for row, found in zip(rows, self._select(sent, kinds, is_copied=is_copied), strict=True):
-            is_event, key, pid, number, time, payload, *texts = found
+            is_event, pid, number, time, payload, *texts = found
             if not is_event:
                 continue
             values = row.logged.values
@@ -167,7 +171,7 @@ class RowEvaluator:
             raw = (*RawFields(decoded(pid), number, timestamp_ms=time), *row.place)
             content = Content(payload_bytes, text_bytes, payload, tags, kind, None, metadata)
             [event], _ = take_page([raw], self._make, {raw: content}.get, self._limits)
-            yield event, key
+            yield event
 
     def _kind(self, column: LoggedColumn) -> str:
         """Return the type that the expressions assume; those for a DATETIME take its string."""
@@ -217,7 +221,6 @@ class RowEvaluator:
     ) -> Sequence[tuple[Any, ...]]:
         statement = load("binlog", "evaluate").format(
             is_event=row.is_event,
-            receipt=row.listed_key if self._adds_receipts else "''",
             persistence_id=row.listed_key if self._as_keys else row.persistence_id,
             number=row.number,
             time=row.event_time,

@@ -12,7 +12,7 @@ from functools import partial
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.gtids import GtidState
-from bridge.core.model.numbering import last_number, numbered
+from bridge.core.model.numbering import counted, last_number
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
 from bridge.core.model.restore_digests import is_witnessed, sign_in_log
 from bridge.core.model.rows import JournalRow, Page, RowKey
@@ -208,10 +208,7 @@ class BinlogJournal:
             )
         sql = reading_statements(session, self._table, self._limits)
         rows = RowFetcher(session, self._table.row_maker, sql)
-        receipts = self._writes_checkpoint and self._shard == 0  # each shard reads every row
-        log = open_log(
-            session, self._url, self._table, self._limits, receipts=receipts, silence=self._silence
-        )
+        log = open_log(session, self._url, self._table, self._limits, silence=self._silence)
         backfill, skipped = MysqlBackfill(session, sql, rows), last_skipped(session, self._reader)
         return _Open(session, sql, rows, backfill, log, began, numbering, skipped)
 
@@ -276,7 +273,7 @@ class BinlogJournal:
         try:
             with self._requesting_start(live.session, position, (GoneError, UnreadableError)):
                 until = end_after(live.session, self._table.table, position.taken)
-                rows, end, reached = live.log.read(position, until)
+                rows, end, reached = live.log.read(position, until, position.last_number + 1)
         except UnreadableError as e:
             numbering = numbering_of(live.session, self._reader)
             if numbering is None or position.last_number >= numbering.last:  # else it is replaced
@@ -292,7 +289,7 @@ class BinlogJournal:
         page = Page(rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None)
         if self._table.numbers_events:
             logged = partial(logged_originals, live.log.last_rows)
-            page = replace(numbered(page), originals=partial(self._withheld.originals, logged))
+            page = replace(counted(page), originals=partial(self._withheld.originals, logged))
         late = overtaken(live.session, self._table, page, live.last_skipped)
         return replace(page, late=late) if late else page
 

@@ -111,8 +111,12 @@ class LogReader:
         self._end = None
         return next(after for row, _, after, _ in steps if row is None)
 
-    def read(self, position: BinlogPosition, until: GtidState) -> LogPage:
-        """Return the next page after a position, up to the committed GTID set `until`."""
+    def read(self, position: BinlogPosition, until: GtidState, first: int = 0) -> LogPage:
+        """Return the next page after a position, up to the committed GTID set `until`.
+
+        Args:
+            first: see `RowEvaluator.events`.
+        """
         steps = self._seek(position) if self._end != position else self._steps
         rows: list[Any] = []
         self.last_rows = rows
@@ -143,11 +147,11 @@ class LogReader:
         except BridgeError:
             self._end = None
             if rows:  # the next call reads the rest again, and fails then
-                events = self._events_of(rows, position.last_number + 1)
+                events = self._events_of(rows, first)
                 return LogPage(events, BinlogPosition(taken, number), reached=False)
             raise
         self._end = None  # if the conversion fails, the next call reads these rows again
-        events = self._events_of(rows, position.last_number + 1)
+        events = self._events_of(rows, first)
         self._end = BinlogPosition(taken, number)
         return LogPage(events, self._end, reached=covered and self._held is None)
 
@@ -258,14 +262,13 @@ def open_log(
     limits: PageLimits,
     *,
     as_keys: bool = False,
-    receipts: bool = False,
     silence: LogSilence | None = None,
     skipped: SkippedEntries | None = None,
 ) -> LogReader:
     """Return a reader that has not started; it uses `session` for queries while it lives.
 
     Args:
-        as_keys, receipts: see `RowEvaluator`.
+        as_keys: see `RowEvaluator`.
         silence: a relay's; a command waits longer.
         skipped: by default, the entries that `bridge init` has found unreadable.
     """
@@ -289,7 +292,7 @@ def open_log(
     require_logged = partial(end_after, session, table.table)
     if copied_columns(table.layout):
         return LogReader(transactions, limits, require_logged, lambda rows, _: rows)
-    evaluator = RowEvaluator(session, table, limits, as_keys=as_keys, receipts=receipts)
+    evaluator = RowEvaluator(session, table, limits, as_keys=as_keys)
     return LogReader(transactions, limits, require_logged, evaluator.events)
 
 

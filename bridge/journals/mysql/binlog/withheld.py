@@ -17,7 +17,6 @@ from bridge.core.model.rows import (
 )
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions
-from bridge.journals.mysql.db.outbox_table import add_receipts
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.statements import load
@@ -88,8 +87,6 @@ class WithheldRows:
         content = Content(int(payload_bytes), int(text_bytes), payload, *map(decoded, texts))
         time = time if table.layout.timestamp else copy.timestamp_ms
         raw = RawFields(decoded(pid), 0, timestamp_ms=time)
-        if table.delete_after_ms is not None:
-            add_receipts(session, table, [reference["key"]], copy.sequence_nr)
         return remapped(copy, take_page([raw], table.row_maker, lambda _: content, self._limits)[0])
 
     def _statement(self, session: MysqlSession, name: str) -> str:

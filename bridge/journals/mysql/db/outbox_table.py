@@ -1,10 +1,14 @@
 """Count the marked rows of an outbox table in MySQL or MariaDB, and delete its published ones."""
 
 import json
+from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from hashlib import sha256
 from itertools import chain
 from typing import Any
+
+from pydantic_core import to_json
 
 from bridge.core.clean_up import OldRow
 from bridge.core.model.gtids import GtidState
@@ -14,7 +18,7 @@ from bridge.core.model.positions import BinlogPosition, GapsPosition, Position
 from bridge.core.model.rows import JournalRow
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns, engine_of
-from bridge.journals.mysql.db.column_sql import RowExpressions, literal
+from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connect
@@ -35,9 +39,11 @@ from bridge.journals.shared.outbox_table import (
 from bridge.journals.shared.raw_row import SIZE, TEXTS, RawRow
 from bridge.journals.shared.row_mapper import distinct_tags
 
-__all__ = ["MysqlOutboxTable", "add_receipts"]
+__all__ = ["MysqlOutboxTable"]
 
 _FILE = "outbox_table"
+_STATEMENT_BYTES = 524_288
+_SENT_KEY = fragment("event_key", event_id="sent.event_id", id="sent.id", digest="sent.digest")
 _FRAGMENTS = (
     "described",
     "digests",
@@ -48,27 +54,19 @@ _FRAGMENTS = (
 )
 
 
-def add_receipts(session: MysqlSession, table: MysqlTable, keys: Sequence[str], first: int) -> None:
-    """Record that the rows with these digests have come through the log, numbered from `first`."""
-    try:
-        _add_receipts(session, table, keys, first, step=1)
-    except BridgeError as e:
-        if e.code != "database-privilege":
-            raise
-        warn_of_no_receipts(table.table, e.what)
-
-
-def _add_receipts(
-    session: MysqlSession, table: MysqlTable, keys: Sequence[str], first: int, *, step: int
-) -> None:
-    statement = load(_FILE, "add_receipts").format(digests=load(_FILE, "digests"))
-    params = {"keys": json.dumps(keys), "first": first, "step": step}
-    session.rows(statement, _reader(table) | params)
-
-
 def _reader(table: MysqlTable) -> dict[str, object]:
     app, journal = table.reader or ("", "")
     return {"app": app, "journal": journal, "receipt": RECEIPT_PREFIX}
+
+
+def _encoded(values: Sequence[object], step: int = BLOCK_ROWS) -> Iterator[str]:
+    """Yield JSON arrays that fit in a statement; in Base64, which needs no escaping."""
+    for at in range(0, len(values), step):
+        text = to_json(block := values[at : at + step])
+        if len(text) > _STATEMENT_BYTES and step > 1:
+            yield from _encoded(block, step // 2)
+        else:
+            yield b64encode(text).decode()
 
 
 def _with_texts(raw: RawRow) -> RawRow:
@@ -183,8 +181,21 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             return self._connected().changed(statement, params)
         return None
 
-    def add_receipts(self, keys: Sequence[str], number: int) -> None:
-        _add_receipts(self._connected(), self._table, keys, number, step=0)
+    def _encode(self, *columns: Sequence[Any]) -> list[str]:
+        event_ids, ids, payloads, numbers = columns
+        digests = [None if data is None else sha256(data).hexdigest() for data in payloads]
+        return list(_encoded(list(zip(event_ids, ids, digests, numbers, strict=True))))
+
+    def _add(self, name: str, encoded: list[str]) -> None:
+        try:
+            for events in encoded:
+                sent = load(_FILE, "sent").format(events=events)
+                statement = load(_FILE, name).format(sent_key=_SENT_KEY, sent=sent)
+                self._connected().rows(statement, _reader(self._table))
+        except BridgeError as e:
+            if e.code != "database-privilege":
+                raise
+            warn_of_no_receipts(self._table.table, e.what)
 
     def orphans(self, up_to: int, limit: int) -> Sequence[str]:
         if not self._rows("has_orphans")[0][0]:

@@ -102,7 +102,7 @@ FROM JSON_TABLE(%(rows)s, '$[*]' COLUMNS (pid VARCHAR(255) CHARACTER SET utf8mb4
 
 -- name: evaluate
 -- Returns strings as bytes, which no driver fails to decode.
-SELECT {is_event}, {receipt}, CONVERT({persistence_id} USING binary), COALESCE({number}, 0), {time},
+SELECT {is_event}, CONVERT({persistence_id} USING binary), COALESCE({number}, 0), {time},
        CONVERT({payload} USING binary), CONVERT({tags} USING binary),
        CONVERT({event_type} USING binary), CONVERT({metadata} USING binary)
 FROM {source} AS raw ORDER BY raw.bridge_row

@@ -86,11 +86,33 @@ SELECT known.number FROM bridge_keys AS known
 WHERE NOT EXISTS (SELECT 1 FROM bridge_outbox WHERE ordering = known.number AND ordering > %(read)s)
 ORDER BY known.number DESC LIMIT 1
 
+-- name: sent
+-- Events of the binary log. `digest` is that of the payload.
+JSON_TABLE(CONVERT(FROM_BASE64('{events}') USING utf8mb4), '$[*]' COLUMNS (
+  event_id LONGTEXT CHARACTER SET utf8mb4 PATH '$[0]', id TEXT CHARACTER SET utf8mb4 PATH '$[1]',
+  digest VARCHAR(64) CHARACTER SET utf8mb4 PATH '$[2]', number BIGINT PATH '$[3]'))
+
 -- name: add_receipts
 INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
-SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, sent.digest),
-       -(%(first)s + %(step)s * (CAST(sent.n AS SIGNED) - 1))
-FROM {digests} AS sent
+SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, HEX({sent_key})), -sent.number FROM {sent} AS sent
+
+-- name: add_bundles
+-- Seven digests fill the column. LIMIT computes them before the sort.
+INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
+SELECT %(app)s, %(journal)s,
+       CONCAT_WS(' ', 'reads', MIN(number), GROUP_CONCAT(HEX(event_key) ORDER BY number SEPARATOR ' ')),
+       -MIN(number)
+FROM (SELECT number, {sent_key} AS event_key FROM {sent} AS sent LIMIT 1000000) AS keyed GROUP BY number DIV 7
+
+-- name: bundles
+SELECT persistence_id FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > 'reads' AND sequence_nr < 0 LIMIT 300
+
+-- name: add_receipts_by_key
+INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
+SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, digest), -number
+FROM JSON_TABLE(%(receipts)s, '$[*]' COLUMNS (number BIGINT PATH '$[0]',
+                                              digest CHAR(32) CHARACTER SET utf8mb4 PATH '$[1]')) AS sent
 
 -- name: delete_receipts
 DELETE noted FROM bridge_before AS noted FORCE INDEX (PRIMARY)

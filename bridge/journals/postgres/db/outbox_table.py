@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import cached_property
 from typing import Any
 
 from psycopg import Connection, IntegrityError, ServerCursor, errors, sql
@@ -16,6 +17,7 @@ from bridge.core.model.positions import Position, WalPosition, WindowPosition
 from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import Marks, RowRefusedError
+from bridge.journals.postgres.db.byte_arrays import ByteArray, ByteArrayDumper
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.read_queries import ReadQueries
@@ -26,9 +28,11 @@ from bridge.journals.postgres.db.table_expressions import (
     application_rows,
     event_columns,
     event_id_text,
+    event_key,
     invalid_text,
     is_event,
     is_sent,
+    stored_bytes,
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
@@ -38,12 +42,13 @@ from bridge.journals.shared.outbox_table import (
     RECEIPT_PREFIX,
     UNMARKED,
     SqlOutboxTable,
+    warn_of_no_receipts,
     whole_row,
 )
 from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.layouts import reference
 
-__all__ = ["PostgresOutboxTable", "receipt_names"]
+__all__ = ["PostgresOutboxTable"]
 
 _FILE = "outbox_table"
 _TRUE = sql.SQL("true")
@@ -51,7 +56,7 @@ _TRUE = sql.SQL("true")
 _Conn = Connection[TupleRow]
 
 
-def receipt_names(table: JournalTable) -> dict[str, sql.Composable]:
+def _receipt_names(table: JournalTable) -> dict[str, sql.Composable]:
     """Return the placeholders that find a reader's receipts, for a statement with parameters."""
     app, reader = (with_parameters(sql.Literal(name)) for name in table.reader or ("", ""))
     before, receipt = parameter_safe(table.home, BEFORE_TABLE), sql.Literal(RECEIPT_PREFIX)
@@ -162,8 +167,31 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
                     code="journal-unfit",
                 ) from None
 
-    def add_receipts(self, keys: Sequence[str], number: int) -> None:
-        self._rows("add_receipts_by_key", keys=list(keys), number=number)
+    def _encode(self, *columns: Sequence[Any]) -> dict[str, object]:
+        event_ids, ids, payloads, numbers = columns
+        return {
+            "event_ids": ByteArray(list(map(str.encode, event_ids))),
+            "ids": ByteArray(list(map(str.encode, ids))),
+            "payloads": ByteArray(payloads),
+            "numbers": "{" + ",".join(map(str, numbers)) + "}",
+        }
+
+    def _add(self, name: str, encoded: dict[str, object]) -> None:
+        with database_errors(f"storing the receipts of {self._table.display_name}"):
+            try:
+                self._connected().execute(self._add_statements[name], encoded)
+            except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
+                warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
+
+    @cached_property
+    def _add_statements(self) -> dict[str, str]:
+        table = located(conn := self._connected(), self._table)
+        encoding = conn.info.parameter_status("server_encoding")
+        is_as_stored = table.layout.binary or encoding in ("UTF8", "SQL_ASCII")
+        event_id, id_, text = (f"convert_from({c}, 'UTF8')" for c in ("event_id", "id", "payload"))
+        key = event_key(event_id, id_, "payload" if is_as_stored else stored_bytes(text))
+        parts = _receipt_names(table) | {"sent": sql.SQL(compose(_FILE, "sent", key=sql.SQL(key)))}
+        return {name: compose(_FILE, name, **parts) for name in ("add_receipts", "add_bundles")}
 
     def orphans(self, up_to: int, limit: int) -> Sequence[str]:
         return [key for (key,) in self._rows("orphans", up_to=up_to, limit=limit)]
@@ -208,7 +236,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "is_event": is_event(table.layout, "raw"),
         }
         parts = {part: with_parameters(sql.SQL(text)) for part, text in of_row.items()}
-        parts |= receipt_names(table) | {
+        parts |= _receipt_names(table) | {
             "journal": parameter_safe(table.schema, table.table),
             "outbox": parameter_safe(table.read_schema, table.read_table),
             "payload": parameter_safe("raw", reference(table.layout.payload).column),
@@ -240,4 +268,6 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             yield conn
 
     def _connect(self) -> _Conn:
-        return connect(self._url, self._label, unfiltered=True)
+        conn = connect(self._url, self._label, unfiltered=True)
+        conn.adapters.register_dumper(ByteArray, ByteArrayDumper)
+        return conn

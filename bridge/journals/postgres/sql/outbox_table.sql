@@ -80,21 +80,32 @@ SELECT greatest(0, (SELECT max(first_nr) FROM {purged}),
                 (SELECT max(sequence_nr) FROM {outbox}
                  WHERE pg_visible_in_snapshot(txid, %(seen)s::pg_snapshot)))
 
+-- name: sent
+-- Events of the WAL, whose strings come in UTF-8. OFFSET keeps the payloads out of a sort.
+(SELECT number, encode({key}, 'hex') AS digest
+ FROM (SELECT unnest(%(event_ids)b) AS event_id, unnest(%(ids)b) AS id,
+              unnest(%(payloads)b) AS payload, unnest(%(numbers)s::bigint[]) AS number) AS events
+ OFFSET 0)
+
 -- name: add_receipts
--- For rows of the WAL, whose numbers count on from `first`.
-WITH added AS (
-  INSERT INTO {before}
-  SELECT {app}, {reader}, {receipt} || encode(event_key, 'hex'), -number, -number
-  FROM (SELECT event_key, %(first)s::bigint - 1 + row_number() OVER (ORDER BY location) AS number
-        FROM {logged} AS journal) AS numbered
-  ON CONFLICT DO NOTHING)
-SELECT 1
+INSERT INTO {before} SELECT {app}, {reader}, {receipt} || digest, -number, -number FROM {sent} AS sent
+ON CONFLICT DO NOTHING
+
+-- name: add_bundles
+INSERT INTO {before}
+SELECT {app}, {reader}, concat_ws(' ', 'reads', min(number), string_agg(digest, ' ' ORDER BY number)),
+       -min(number), -min(number)
+FROM {sent} AS sent GROUP BY number / 50 ON CONFLICT DO NOTHING
+
+-- name: bundles
+SELECT persistence_id FROM {before}
+WHERE app = {app} AND journal = {reader} AND persistence_id > 'reads' AND first_nr < 0
+ORDER BY persistence_id LIMIT 40
 
 -- name: add_receipts_by_key
 INSERT INTO {before}
-SELECT {app}, {reader}, {receipt} || digest, -%(number)s::bigint, -%(number)s::bigint
-FROM unnest(%(keys)s::text[]) AS sent (digest)
-ON CONFLICT DO NOTHING
+SELECT {app}, {reader}, {receipt} || (pair ->> 1), -(pair ->> 0)::bigint, -(pair ->> 0)::bigint
+FROM jsonb_array_elements(%(receipts)s::jsonb) AS pair ON CONFLICT DO NOTHING
 
 -- name: delete_receipts
 DELETE FROM {before}

@@ -200,9 +200,7 @@ class WalJournal(PostgresReader):
         if from_table and (now.confirmed or 0) > slot.began and not (numbering or self._renews):
             queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
             slot = replace(slot, began=now.flushed)
-        rows = WalRowConverter(
-            conn, self._table, names, self._queries, self._limits, receipts=self._renews
-        )
+        rows = WalRowConverter(conn, self._table, names, self._queries, self._limits)
         messages = bool(self._table.message_prefix)
         open_stream = partial(
             WalStream,

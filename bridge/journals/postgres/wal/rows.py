@@ -11,37 +11,27 @@ from contextlib import suppress
 from functools import cached_property
 from itertools import groupby
 from operator import attrgetter
-from struct import Struct
 from typing import Any, NamedTuple
 
-from psycopg import Connection, errors, pq, sql
-from psycopg.adapt import Dumper
-from psycopg.postgres import types as builtin_types
+from psycopg import Connection, errors, sql
 
 from bridge.core.model.numbering import with_numbers
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.postgres.db.outbox_table import receipt_names
+from bridge.journals.postgres.db.byte_arrays import ByteArray, ByteArrayDumper
 from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import logged_source
 from bridge.journals.postgres.wal.decoding import Types, WalRow
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
-from bridge.journals.shared.outbox_table import warn_of_no_receipts
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.plain_rows import LoggedColumns, PlainRows, PlainType
 from bridge.journals.shared.raw_row import PAYLOAD, SIZE, SORT_KEY, TEXTS, TIMESTAMP, RawRow
 from bridge.layouts import reference
 
 __all__ = ["LoggedKey", "UnfitRowsError", "WalRowConverter"]
-
-_ADD_RECEIPTS = "add_receipts"
-_BYTEA = builtin_types["bytea"]
-_ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
-_LENGTH = Struct("!i")
-_NULL = _LENGTH.pack(-1)
 
 _PLAIN_TYPES = {
     **dict.fromkeys(["smallint", "integer", "bigint"], PlainType.INTEGER),
@@ -74,29 +64,11 @@ class LoggedKey(NamedTuple):
     is_backfill: bool
 
 
-class _Column(NamedTuple):
-    """The values of one column, which are sent as an array of bytea."""
-
-    elements: Sequence[bytes | None]
-
-
-class _ColumnDumper(Dumper):
-    format = pq.Format.BINARY
-    oid = _BYTEA.array_oid
-
-    def dump(self, obj: _Column) -> bytes:
-        parts = [_ARRAY_HEADER.pack(1, 1, _BYTEA.oid, len(obj.elements), 1)]
-        for value in obj.elements:
-            parts += (_NULL,) if value is None else (_LENGTH.pack(len(value)), value)
-        return b"".join(parts)
-
-
 class WalRowConverter:
     """Turns logged rows into events.
 
     Args:
         queries: for the encoding of this database; see `ReadQueries.on`.
-        receipts: record the rows as read, if the table has a clean-up.
     """
 
     def __init__(
@@ -106,10 +78,7 @@ class WalRowConverter:
         names: WalNames,
         queries: ReadQueries,
         limits: PageLimits,
-        *,
-        receipts: bool = True,
     ) -> None:
-        self._adds_receipts = receipts and table.delete_after_ms is not None
         self._conn = conn
         self._table = table
         self._names = names
@@ -125,7 +94,7 @@ class WalRowConverter:
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
         self._plain = PlainRows(layout, limits.event)
         self._columns = read_columns(table)
-        conn.adapters.register_dumper(_Column, _ColumnDumper)
+        conn.adapters.register_dumper(ByteArray, ByteArrayDumper)
 
     def rows(
         self, found: Sequence[WalRow], first: int | None = None
@@ -148,16 +117,7 @@ class WalRowConverter:
             events = events if first is None else with_numbers(events, first)
         elif not self._table.numbers_events and self._has_backfill:
             events = self._without_backfill(events)
-        if events and first is not None and self._adds_receipts:
-            self._add_receipts(alike[:count], first)
         return events, count
-
-    def _add_receipts(self, alike: Sequence[WalRow], first: int) -> None:
-        """Record for the clean-up under which numbers these rows have come through the log."""
-        try:
-            self._select(_ADD_RECEIPTS, alike, first=first)
-        except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
-            warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
 
     def _converted_here(
         self, alike: Sequence[WalRow], first: int | None
@@ -245,7 +205,7 @@ class WalRowConverter:
 
     def _without_backfill(self, events: list[JournalRow]) -> list[JournalRow]:
         params = {
-            "ids": _Column([one.persistence_id.encode() for one in events]),
+            "ids": ByteArray([one.persistence_id.encode() for one in events]),
             "numbers": "{" + ",".join([str(one.sequence_nr) for one in events]) + "}",
         }
         statement = compose("wal", "in_backfill", is_backfill=self._queries.is_backfill).encode()
@@ -264,13 +224,13 @@ class WalRowConverter:
         )
         return Content(payload_bytes, metadata_bytes, raw[PAYLOAD], *strings)
 
-    def _select(self, name: str, alike: Sequence[WalRow], **more: object) -> list[RawRow]:
+    def _select(self, name: str, alike: Sequence[WalRow]) -> list[RawRow]:
         types = alike[0].types
         if isinstance(types, str):
             raise self._unreadable(types)
         columns = zip(*(row.values for row in alike), strict=True)
-        params: dict[str, object] = {f"c{i}": _Column(values) for i, values in enumerate(columns)}
-        params |= {"inline_bytes": INFINITE_BYTES, **more}
+        params: dict[str, object] = {f"c{i}": ByteArray(values) for i, values in enumerate(columns)}
+        params["inline_bytes"] = INFINITE_BYTES
         statement = self._statements.get((name, types)) or self._statement(name, types)
         try:
             with self._conn.cursor(binary=True) as cursor:
@@ -299,9 +259,8 @@ class WalRowConverter:
             values=sql.SQL(", ").join(parts),
         )
         statement = self._statements[name, tuple(types)] = compose(
-            "outbox_table" if name == _ADD_RECEIPTS else "wal",
+            "wal",
             name,
-            **receipt_names(self._table),
             logged=logged_source(self._table, raw),
             columns=self._queries.columns,
             time=sql.Identifier(self._table.layout.time_alias),

@@ -1,10 +1,11 @@
 """Writes a shard's transactions, with the headers by which recovery identifies their records."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import Position
 from bridge.core.relay.batching import Encoded, EncodedBlock, Targets
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.core.relay.manifest import Contents, Manifest, ManifestTracker
@@ -39,6 +40,8 @@ class TransactionWriter:
     Attributes:
         transaction: the id of the next transaction, or of the open one.
         tracker: knows where the producer has written.
+        before_commit: gets the cursor's position once the brokers have all records; it can
+            abort the transaction.
     """
 
     def __init__(self, publisher: Publisher, tails: PartitionTails, guard: StaleReadGuard) -> None:
@@ -47,6 +50,7 @@ class TransactionWriter:
         self._guard = guard
         self.transaction = ABORT_ONLY_ID
         self.tracker = ManifestTracker()
+        self.before_commit: Callable[[Position], Failed | None] = lambda _: None
         self._begun: set[PartitionId] = set()
         self._counts: Counter[PartitionId] = Counter()
         self._sent: list[_Rows] = []
@@ -106,7 +110,7 @@ class TransactionWriter:
             if min(offsets.values(), default=0) < 0:
                 error = outage("a broker has acknowledged records without naming their offset")
                 return Failed(Verdict.NEW_PRODUCER, error)
-            return self._guard.check(first_offsets)
+            return self._guard.check(first_offsets) or self.before_commit(cursor.position)
 
         listed = manifest_header({**manifest, **(carried or {})}, id_.producer)
         own = [transaction_header(id_), listed, *headers]

@@ -85,11 +85,11 @@ def compared(monkeypatch):
     were_plain = []
     convert = RowEvaluator._converted_here
 
-    def converted(evaluator, alike):
-        events = convert(evaluator, alike)
+    def converted(evaluator, alike, first):
+        events = convert(evaluator, alike, first)
         were_plain.extend([events is not None] * len(alike))
         if events is not None:
-            by_server = evaluator._converted_by_server(alike, 1)
+            by_server = evaluator._converted_by_server(alike, first)
             assert (events, set(map(type, by_server))) == (by_server, {JournalRow})
         return events
 

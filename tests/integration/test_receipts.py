@@ -1,0 +1,118 @@
+"""Each row that comes through a log gets its receipt, which is stored beside the publishing."""
+
+import uuid
+from contextlib import closing
+
+import pytest
+from sqlalchemy import text
+
+from bridge.config import load_config
+from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.ops.context import JournalContext
+from tests.hostile.relays import Relay
+from tests.integration.cleaning import cleaner_of, table_of
+from tests.integration.outbox_stage import OutboxStage
+from tests.integration.poller import DATABASES, url_of
+from tests.waiting import wait_until
+
+pytestmark = [pytest.mark.extended, pytest.mark.sampled]
+
+_AWKWARD = "'\"\\ %s {0} \n\t é 😀 "
+_UUID = uuid.UUID(int=2**127 + 255)
+_COLUMNS = {  # the types of id, key and payload on PostgreSQL and on MySQL, and their values
+    "text": ("text text text", "varchar(99) text text", (_AWKWARD, _AWKWARD, _AWKWARD)),
+    "padded": ("char(9) char(9) json", "char(9) char(9) json", ("a", "b", '{"b":1,  "a":"é"}')),
+    "numbers": ("bigint int jsonb", "bigint int text", (-1, 2, '{"b":1.10,"a":2}')),
+    "bytes": ("bytea text bytea", "binary(16) text blob", (_UUID.bytes, "a", b"\0\xff")),
+    "empty": ("text text text", "varchar(9) text text", ("null", "", "")),
+    "no key": ("uuid text text", "char(36) text text", (str(_UUID), None, "{}")),
+}
+
+
+@pytest.fixture(params=DATABASES)
+def stage(request, tmp_path, kafka, app):
+    return OutboxStage(tmp_path, url_of(request, request.param), kafka.bootstrap_servers, app)
+
+
+def _install(stage, **journal):
+    stage.configure({"relay": {"batch_max_records": 5_000}}, delete_after_ms=0, **journal)
+    stage.bridge.call("init")
+    return "bridge_public_outbox." * stage.is_postgres + "bridge_before"
+
+
+def _assert_receipts_equal_records(stage, rows):
+    headers = [dict(record.headers) for record in stage.records()]
+    with table_of(stage) as table:
+        found = {row.event_id: row.numbers for row in table.old_rows(rows)}
+    assert len(headers) == rows
+    assert found == {one["id"].decode(): (int(one["ce_sequence"]),) for one in headers}
+
+
+@pytest.mark.parametrize("case", _COLUMNS)
+def test_an_events_digest_is_that_of_its_row(stage, case):
+    on_postgres, on_mysql, (id_, key, payload) = _COLUMNS[case]
+    stage.sql(
+        "CREATE TABLE outbox (id {} PRIMARY KEY, aggregatetype text, aggregateid {}, type text, "
+        "payload {})".format(*(on_postgres if stage.is_postgres else on_mysql).split())
+    )
+    columns = {"bytes": {"payload_format": "bytes"}, "no key": {"optional_key": True}}
+    _install(stage, columns=columns.get(case, {}))
+    stage.sql(
+        "INSERT INTO outbox VALUES (:id, 'a', :key, 'T', :body)", id=id_, key=key, body=payload
+    )
+    stage.drain()
+    _assert_receipts_equal_records(stage, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("encoding", ["LATIN1", "SQL_ASCII"])
+def test_the_digest_is_of_the_stored_bytes(tmp_path, private_postgres, kafka, app, encoding):
+    url = private_postgres().create_database(encoding=encoding)
+    stage = OutboxStage(tmp_path, f"{url}?client_encoding=UTF8", kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    _install(stage, url=url)
+    stage.sql("""INSERT INTO outbox VALUES (:id, 'a', 'é', 'T', '"ü"')""", id=_UUID)
+    stage.drain()
+    _assert_receipts_equal_records(stage, 1)
+
+
+def test_a_backlogs_receipts_share_rows_until_the_clean_up_splits_them(stage):
+    stage.create_outbox()
+    before = _install(stage)
+    rows = (f"('{stage.new_id()}', 'order', 'k{n}', 'T', '{n}')" for n in range(2_500))
+    stage.sql(f"INSERT INTO outbox VALUES {', '.join(rows)}")
+    stage.drain()
+    assert len(stage.sql(f"SELECT 1 FROM {before}")) < 400
+    with table_of(stage) as table:
+        cleaner = cleaner_of(stage, table)
+        for _ in range(2):  # each splits about 2,000
+            cleaner.step()
+    assert len(stage.sql(f"SELECT 1 FROM {before}")) == 2_500
+    _assert_receipts_equal_records(stage, 2_500)
+
+
+def test_a_relay_that_is_killed_before_its_receipts_has_not_committed(stage):
+    stage.create_outbox()
+    before = _install(stage)
+    stage.write("a", 1)
+    stage.drain()
+    lock = f"LOCK {before} IN SHARE MODE" if stage.is_postgres else f"LOCK TABLES {before} READ"
+    context, topic = (
+        JournalContext(load_config(stage.bridge.config, {}), "orders"),
+        f"{stage.app}.order",
+    )
+
+    def is_transaction_open():
+        [end] = KafkaTails(context.brokers.settings).ends([(topic, 0)]).values()
+        return end.end > max(end.stable, 2)
+
+    with closing(stage.engine.connect()) as locking, Relay(stage.bridge) as relay:
+        locking.execute(text(lock))
+        stage.write("a", 2)
+        wait_until(is_transaction_open, 60, "the record is sent")
+        relay.kill()
+        assert is_transaction_open()
+    stage.drain()
+    assert stage.values() == {"a": [1, 2]}
+    with table_of(stage) as table:
+        assert {len(row.numbers) for row in table.old_rows(9)} == {1}
