@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from benchmarks.harness.backlog import measure_drain
+from benchmarks.harness.backlog import measure_drain, measure_emptying
 from benchmarks.harness.broker_warm_up import warm_up_brokers
 from benchmarks.harness.chart import draw_chart
 from benchmarks.harness.latency import measure_latency
@@ -22,12 +22,13 @@ from benchmarks.harness.report import (
     OTHER_COST,
     SPEED,
     Comparison,
+    clean_up_table,
     figures_table,
     ratios_table,
 )
 from benchmarks.harness.rounds import each_round, logged
 from benchmarks.harness.servers import MARIADB, POSTGRES, Database, start_database, start_kafka
-from benchmarks.harness.sides import DEBEZIUM, SIDES
+from benchmarks.harness.sides import CLEANING, DEBEZIUM, SIDES
 from benchmarks.harness.trial import Trial, open_trial
 from benchmarks.writers import commit_rates_table
 from tests.services import KafkaBroker
@@ -59,6 +60,7 @@ def main() -> None:
         print(f"\n{figures_table(comparisons, columns)}")
         if "debezium" not in options.skip and columns is not OTHER_COST:
             print(f"\n{ratios_table(comparisons, columns)}")
+    print(f"\n{clean_up_table(comparisons)}")
     if options.chart:
         options.chart.write_text(draw_chart(comparisons), encoding="utf-8")
     if "writers" not in options.skip:
@@ -73,10 +75,12 @@ def _comparisons(options: argparse.Namespace) -> Iterator[Comparison]:
     ordinary = partial(measure_ordinary_use, seconds=options.ordinary_seconds)
     parts: dict[str, _Measure] = {"drain": drain, "latency": latency, "ordinary": ordinary}
     measures = [measure for part, measure in parts.items() if part not in options.skip]
+    emptying = partial(measure_emptying, rows=options.rows)
+    with_clean_up = [emptying if measure is drain else measure for measure in measures]
     with _warm_kafka(1, options) as kafka:
         for product in products:
             with _open_bench(product, kafka, options) as bench:
-                yield Comparison(product, 1, bench.compare(PlainOutbox(), measures))
+                yield Comparison(product, 1, bench.compare(PlainOutbox(), measures, with_clean_up))
                 if product == POSTGRES and "numbered" not in options.skip:
                     figures = bench.compare(Workload(), [drain])
                     yield Comparison(product, 1, figures, is_numbered=True)
@@ -128,12 +132,20 @@ class _Bench:
             return measure(trial)
 
     def compare(
-        self, workload: Workload, measures: Sequence[_Measure]
+        self,
+        workload: Workload,
+        measures: Sequence[_Measure],
+        with_clean_up: Sequence[_Measure] = (),
     ) -> Mapping[str, Mapping[str, Sequence[float]]]:
-        """Return each side's figures in each round."""
-        figures: dict[str, dict[str, Sequence[float]]] = {side: {} for side in self.sides}
-        for measure in measures:
-            runs = {side: partial(self.run, side, workload, measure) for side in self.sides}
+        """Return each side's figures in each round.
+
+        Args:
+            with_clean_up: the counterparts of `measures` for the sides that delete their rows.
+        """
+        of_side = {s: with_clean_up if s.endswith(CLEANING) else measures for s in self.sides}
+        figures: dict[str, dict[str, Sequence[float]]] = {s: {} for s in of_side if of_side[s]}
+        for at in range(len(measures)):
+            runs = {side: partial(self.run, side, workload, of_side[side][at]) for side in figures}
             for side, results in each_round(runs, self.rounds).items():
                 figures[side] |= zip(results[0]._fields, zip(*results, strict=True), strict=True)
         return figures

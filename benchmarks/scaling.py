@@ -11,12 +11,12 @@ from functools import partial
 from typing import NamedTuple
 
 from benchmarks.harness.backlog import measure_drain
-from benchmarks.harness.outbox import Workload
+from benchmarks.harness.outbox import PlainOutbox, Workload
 from benchmarks.harness.publishers import Pipeline, Publisher, deploy_bridge
 from benchmarks.harness.report import table
 from benchmarks.harness.rounds import alternate, logged
 from benchmarks.harness.servers import Database, start_database, start_kafka
-from benchmarks.harness.sides import SIDES
+from benchmarks.harness.sides import CLEANING, SIDES
 from benchmarks.harness.traffic import metering
 from benchmarks.harness.trial import open_trial
 from tests.services import KafkaBroker
@@ -51,9 +51,10 @@ def main() -> None:
     add("--rows", type=int, default=80_000, help="backlog of the base case")
     add("--rounds", type=int, default=3, help="drains of each case")
     options = parser.parse_args()
+    kind = PlainOutbox if options.ordering.endswith(CLEANING) else Workload
     cases = {
         name: case
-        for name, case in _cases(options.rows).items()
+        for name, case in _cases(options.rows, kind).items()
         if name == _BASE or any(word in name for word in options.only)
     }
     side = SIDES[options.ordering]
@@ -68,8 +69,8 @@ def main() -> None:
     print(f"\n{table(headings, (_row(name, cost, costs[_BASE]) for name, cost in costs.items()))}")
 
 
-def _cases(rows: int) -> dict[str, _Case]:
-    base = Workload(entities=rows // 10, topics=_TOPICS, partitions=_PARTITIONS)
+def _cases(rows: int, kind: type[Workload]) -> dict[str, _Case]:
+    base = kind(entities=rows // 10, topics=_TOPICS, partitions=_PARTITIONS)
     return {
         _BASE: _Case(rows, base),
         "2 shards": _Case(rows, base, shards=2),
@@ -81,7 +82,7 @@ def _cases(rows: int) -> dict[str, _Case]:
 
 
 def _measure(
-    database: Database, kafka: KafkaBroker, journal: Mapping[str, str], case: _Case
+    database: Database, kafka: KafkaBroker, journal: Mapping[str, object], case: _Case
 ) -> _Cost:
     with metering(database.port) as meter:
 

@@ -5,12 +5,13 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from benchmarks.harness.outbox import fill
+from benchmarks.harness.outbox import fill, open_cursor
 from benchmarks.harness.trial import Trial, Watchdog
 from benchmarks.usage import cpu_seconds, peak_mb
 
-__all__ = ["Drain", "Sample", "drain_of", "measure_drain"]
+__all__ = ["Drain", "Sample", "drain_of", "measure_drain", "measure_emptying"]
 
+_COUNT_S = 1.0
 _SAMPLE_S = 0.025
 _SAMPLE_S_PER_PARTITION = 0.0005
 """With many partitions a sample costs more, so there are fewer."""
@@ -31,6 +32,15 @@ class Drain(NamedTuple):
     peak_mb: float
 
 
+class Emptying(NamedTuple):
+    """The figures of a `Drain`, and the rate from its start until the clean-up has no row left."""
+
+    rows_per_s: float
+    cpu_us: float
+    peak_mb: float
+    deleted_per_s: float
+
+
 class Sample(NamedTuple):
     """The clock, the publisher's CPU time and each partition's last stable offset."""
 
@@ -41,14 +51,30 @@ class Sample(NamedTuple):
 
 def measure_drain(trial: Trial, rows: int) -> Drain:
     """Stop the publisher, write a backlog, restart it, and check that each row arrives once."""
-    end = trial.first_row + rows
-    trial.publisher.stop()
-    fill(trial.url, trial.workload, range(trial.first_row, end))
-    samples = _sample_drain(trial, rows)
-    return drain_of(samples, trial.topics.record_offsets(end), peak_mb(trial.publisher.pid))
+    return _checked_drain(trial, rows, _sample_drain(trial, rows))
+
+
+def measure_emptying(trial: Trial, rows: int) -> Emptying:
+    """Do the same with a clean-up, and wait until the table is empty."""
+    samples, watchdog = _sample_drain(trial, rows), Watchdog(trial.publisher)
+    left = rows
+    with open_cursor(trial.url) as cursor:
+        while left:
+            time.sleep(_COUNT_S)
+            cursor.execute(f"SELECT count(*) FROM {trial.workload.table}")
+            watchdog.observe(left := cursor.fetchone()[0])
+    seconds = time.monotonic() - samples[1].time_s
+    return Emptying(*_checked_drain(trial, rows, samples), rows / seconds)
+
+
+def _checked_drain(trial: Trial, rows: int, samples: Sequence[Sample]) -> Drain:
+    records = trial.topics.record_offsets(trial.first_row + rows)
+    return drain_of(samples, records, peak_mb(trial.publisher.pid))
 
 
 def _sample_drain(trial: Trial, rows: int) -> list[Sample]:
+    trial.publisher.stop()
+    fill(trial.url, trial.workload, range(trial.first_row, trial.first_row + rows))
     period_s = max(_SAMPLE_S, _SAMPLE_S_PER_PARTITION * len(trial.topics.partitions))
     samples = [Sample(time.monotonic(), 0.0, trial.topics.stable_offsets())]
     least_sum = sum(samples[0].offsets) + rows

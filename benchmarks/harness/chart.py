@@ -14,7 +14,7 @@ _COLUMNS = {
     "peak_mb": ("Peak memory", "lower is better"),
     "p99_ms": ("Latency, p99", "at 1,000 rows/s"),
 }
-_MARGIN, _LABEL_WIDTH, _COLUMN_WIDTH, _BAR_WIDTH, _ROW_HEIGHT = 16, 140, 175, 100, 22
+_MARGIN, _LABEL_WIDTH, _COLUMN_WIDTH, _BAR_WIDTH, _ROW_HEIGHT = 16, 175, 175, 100, 22
 _HEAD_HEIGHT = 44
 # The chart has a background of its own, because a page's theme can differ from the system's.
 _STYLE = """

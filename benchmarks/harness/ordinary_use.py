@@ -49,7 +49,9 @@ def measure_ordinary_use(trial: Trial, seconds: int) -> OrdinaryUse:
     """Measure each load for so long, and check that each row arrives once."""
     figures: list[float] = []
     metered = partial(_metered, trial, figures)
-    quiet = _at_random_times(trial.first_row, seconds)
+    first = range(trial.first_row, trial.first_row + 2)
+    timed_commits(trial, [Commit(1.0, first)], 0)  # the publisher opens its last connections
+    quiet = _at_random_times(first.stop, seconds)
     figures.append(timed_commits(trial, quiet, _SETTLING_S, metered).p50_ms)
 
     @contextmanager

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from statistics import median, quantiles
 from typing import NamedTuple
 
-from benchmarks.harness.sides import DEBEZIUM
+from benchmarks.harness.sides import CLEANING, DEBEZIUM
 
 __all__ = [
     "DATABASE_COST",
@@ -12,6 +12,7 @@ __all__ = [
     "OTHER_COST",
     "SPEED",
     "Comparison",
+    "clean_up_table",
     "figures_table",
     "label_of",
     "ratio_with_quartiles",
@@ -80,7 +81,8 @@ def ratio_with_quartiles(values: Sequence[float], baseline: Sequence[float]) -> 
 
 def label_of(side: str) -> str:
     """Return a side's name in Markdown."""
-    return side if side == DEBEZIUM else f"bridge, `{side}`"
+    ordering, cleans, _ = side.partition(CLEANING)
+    return side if side == DEBEZIUM else f"bridge, `{ordering}`{' with clean-up' * bool(cleans)}"
 
 
 def value_of(figure: str, value: float) -> str:
@@ -114,6 +116,21 @@ def ratios_table(comparisons: Sequence[Comparison], columns: Collection[str] = S
         if side != DEBEZIUM and not figures.keys().isdisjoint(columns)
     )
     return table(["ratio to Debezium", "", *(FIGURES[name][0] for name in columns)], rows)
+
+
+def clean_up_table(comparisons: Sequence[Comparison]) -> str:
+    """Return the ratios of each side with a clean-up to the same side without it."""
+    columns = ("rows_per_s", "p50_ms", "quiet_p50_ms")
+    rows = (
+        [comparison.title]
+        + [ratio_with_range(figures[n], plain[n]) if n in figures else "" for n in columns]
+        + [value_of("rows_per_s", median(rates)) if (rates := figures.get("deleted_per_s")) else ""]
+        for comparison in comparisons
+        for side, plain in comparison.rounds.items()
+        if (figures := comparison.rounds.get(side + CLEANING))
+    )
+    headings = (FIGURES[name][0] for name in columns)
+    return table(["ratio to no clean-up", *headings, "rows/s until the table is empty"], rows)
 
 
 def ratio_with_range(values: Sequence[float], baseline: Sequence[float]) -> str:
