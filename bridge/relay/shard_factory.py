@@ -76,6 +76,9 @@ BATCH_BYTES = 1_048_588
 
 _PROBE_WAIT_MS = 1_000.0
 
+_MYSQL_FIRST_PAUSE_MS = 8.0
+"""MySQL parses each poll anew, so quick ones would cost it more than the reads that find rows."""
+
 _LOG_COMMIT_MS = 10_000.0
 """How often an idle reader commits its position if a log gets purged, or a clean-up waits."""
 
@@ -94,10 +97,6 @@ class ReshardingStep:
     until: Position | None = None
     row_filter: RowFilter | None = None
     marks_late: bool = False
-
-
-_MYSQL_FIRST_PAUSE_MS = 8.0
-"""MySQL parses each poll anew, so quick ones would cost it more than the reads that find rows."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,8 @@ from functools import partial
 
 import pytest
 
-from tests.integration.cleaning import left_by_clean_up
+from tests.integration.cleaning import left_by_clean_up, table_of
+from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
 from tests.upgrade.releases import run_released
 
@@ -39,3 +40,21 @@ def test_only_a_receipt_of_0_4_0_is_proof_until_verify_has_run(
     old("relay", "--until-caught-up")
     assert set(outbox.written) - set(outbox.consumed()) == {"left out"}
     assert outbox.consumed().items() <= outbox.written.items()
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("released", ["0.4.0"], indirect=True)
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_bundled_receipts_outlast_a_rollback(request, released, tmp_path, kafka, app, product):
+    stage = OutboxStage(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    stage.configure({"relay": {"batch_max_records": 5_000}}, delete_after_ms=0)
+    stage.bridge.call("init")
+    stage.write("a", *range(1_000))
+    stage.drain()
+    stage.write("a", 1_000)
+    run_released(released, stage.bridge, "relay", "--until-caught-up")
+    assert stage.values() == {"a": list(range(1_001))}
+    with table_of(stage) as table:
+        assert table.split_bundles()
+        assert [len(row.numbers) for row in table.old_rows(2_000)] == [1] * 1_001
