@@ -6,7 +6,7 @@ Prints Markdown tables to standard output, and each single measurement to standa
 import argparse
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -15,7 +15,7 @@ from benchmarks.harness.broker_warm_up import warm_up_brokers
 from benchmarks.harness.chart import draw_chart
 from benchmarks.harness.latency import measure_latency
 from benchmarks.harness.ordinary_use import measure_ordinary_use
-from benchmarks.harness.outbox import PlainOutbox, Workload
+from benchmarks.harness.outbox import PlainOutbox, TimedOutbox, Workload
 from benchmarks.harness.publishers import Deploy, deploy_bridge, deploy_debezium, start_worker
 from benchmarks.harness.report import (
     DATABASE_COST,
@@ -28,7 +28,7 @@ from benchmarks.harness.report import (
 )
 from benchmarks.harness.rounds import each_round, logged
 from benchmarks.harness.servers import MARIADB, POSTGRES, Database, start_database, start_kafka
-from benchmarks.harness.sides import CLEANING, DEBEZIUM, SIDES
+from benchmarks.harness.sides import CLEANING, DEBEZIUM, SIDES, with_nothing_due
 from benchmarks.harness.trial import Trial, open_trial
 from benchmarks.writers import commit_rates_table
 from tests.services import KafkaBroker
@@ -36,7 +36,16 @@ from tests.services import KafkaBroker
 __all__: list[str] = []
 
 _Measure = Callable[[Trial], tuple[float, ...]]
-_PARTS = ("drain", "latency", "ordinary", "numbered", "replicated", "writers", "debezium")
+_PARTS = (
+    "drain",
+    "latency",
+    "ordinary",
+    "numbered",
+    "not-due",
+    "replicated",
+    "writers",
+    "debezium",
+)
 _WARM_UP_RATE = 3_000
 """Rows per second in small transactions, which take other paths through the JVMs than a drain."""
 
@@ -83,7 +92,11 @@ def _comparisons(options: argparse.Namespace) -> Iterator[Comparison]:
                 yield Comparison(product, 1, bench.compare(PlainOutbox(), measures, with_clean_up))
                 if product == POSTGRES and "numbered" not in options.skip:
                     figures = bench.compare(Workload(), [drain])
-                    yield Comparison(product, 1, figures, is_numbered=True)
+                    yield Comparison(product, 1, figures, "sequence numbers")
+                if "not-due" not in options.skip and (pair := _pair_with_nothing_due(bench)):
+                    both = [measure for measure in measures if measure is not ordinary]
+                    figures = replace(bench, sides=pair).compare(TimedOutbox(), both, both)
+                    yield Comparison(product, 1, figures, "no row due")
     if "replicated" not in options.skip and POSTGRES in products:
         with _warm_kafka(3, options) as kafka, _open_bench(POSTGRES, kafka, options) as bench:
             yield Comparison(POSTGRES, 3, bench.compare(PlainOutbox(), [latency]))
@@ -149,6 +162,12 @@ class _Bench:
             for side, results in each_round(runs, self.rounds).items():
                 figures[side] |= zip(results[0]._fields, zip(*results, strict=True), strict=True)
         return figures
+
+
+def _pair_with_nothing_due(bench: _Bench) -> dict[str, Deploy]:
+    """Return the side with a clean-up, and the same side without it."""
+    names = [name for name in bench.sides if name.removesuffix(CLEANING) + CLEANING in bench.sides]
+    return {name: partial(deploy_bridge, with_nothing_due(SIDES[name])) for name in names}
 
 
 @contextmanager

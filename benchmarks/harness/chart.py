@@ -29,7 +29,7 @@ text { font: 13px sans-serif; fill: #1f2328 }
 
 def draw_chart(comparisons: Sequence[Comparison]) -> str:
     """Return the chart of the plain outbox table on one broker. A column has one scale."""
-    drawn = [c for c in comparisons if c.brokers == 1 and not c.is_numbered]
+    drawn = [c for c in comparisons if c.brokers == 1 and not c.variant]
     width = 2 * _MARGIN + _LABEL_WIDTH + len(_COLUMNS) * _COLUMN_WIDTH
     height = _HEAD_HEIGHT + _MARGIN + _ROW_HEIGHT * sum(1 + len(c.sides) for c in drawn)
     lines = [

@@ -17,6 +17,7 @@ from tests.services.mysql import connect_mysql
 __all__ = [
     "LAYOUT",
     "PlainOutbox",
+    "TimedOutbox",
     "Workload",
     "create_table",
     "fill",
@@ -105,7 +106,20 @@ class PlainOutbox(Workload):
             f"'{payload_of(n)}')"
             for n in numbers
         )
-        return f"INSERT INTO {random.choice(self.tables)} VALUES {','.join(rows)}"
+        columns = "id, aggregatetype, aggregateid, type, payload"
+        return f"INSERT INTO {random.choice(self.tables)} ({columns}) VALUES {','.join(rows)}"
+
+
+@dataclass(frozen=True)
+class TimedOutbox(PlainOutbox):
+    """The plain table with an indexed time, by which a clean-up keeps young rows."""
+
+    def prepare(self, url: str) -> None:
+        super().prepare(url)
+        kind = "timestamptz" if url.startswith("postgresql") else "timestamp"
+        with open_cursor(url) as cursor:
+            cursor.execute(f"ALTER TABLE outbox ADD created_at {kind} NOT NULL DEFAULT now()")
+            cursor.execute("CREATE INDEX outbox_age ON outbox (created_at)")
 
 
 def payload_of(number: int) -> str:

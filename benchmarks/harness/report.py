@@ -49,7 +49,7 @@ class Comparison(NamedTuple):
     product: str
     brokers: int
     rounds: Mapping[str, Mapping[str, Sequence[float]]]
-    is_numbered: bool = False
+    variant: str = ""
 
     @property
     def sides(self) -> Mapping[str, Mapping[str, float]]:
@@ -63,7 +63,7 @@ class Comparison(NamedTuple):
     def title(self) -> str:
         """The database, and how the cluster or the table differs from the usual one."""
         brokers = f", {self.brokers} brokers" if self.brokers > 1 else ""
-        return self.product + brokers + (", sequence numbers" if self.is_numbered else "")
+        return self.product + brokers + (self.variant and f", {self.variant}")
 
 
 def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from benchmarks.harness.servers import MARIADB, POSTGRES
 
-__all__ = ["CLEANING", "DEBEZIUM", "SIDES", "Side"]
+__all__ = ["CLEANING", "DEBEZIUM", "SIDES", "Side", "with_nothing_due"]
 
 DEBEZIUM = "Debezium"
 CLEANING = "+clean-up"
@@ -31,3 +31,13 @@ SIDES = {
     "binlog": Side(MARIADB, {"ordering": "binlog"}),
     f"binlog{CLEANING}": Side(MARIADB, {"ordering": "binlog", "delete_after_ms": 0}),
 }
+
+
+def with_nothing_due(side: Side) -> Mapping[str, object]:
+    """Return the side's keys for a `TimedOutbox`, whose rows a clean-up keeps for a day."""
+    age = {"delete_after_ms": 86_400_000} if "delete_after_ms" in side.journal else {}
+    return {
+        **side.journal,
+        "columns": {"timestamp": "created_at", "timestamp_format": "time"},
+        **age,
+    }
