@@ -77,7 +77,7 @@ BATCH_BYTES = 1_048_588
 _PROBE_WAIT_MS = 1_000.0
 
 _MYSQL_FIRST_PAUSE_MS = 8.0
-"""MySQL parses each poll anew, so quick ones would cost it more than the reads that find rows."""
+"""MySQL parses each poll again, so quick ones would cost it more than the reads that find rows."""
 
 _LOG_COMMIT_MS = 10_000.0
 """How often an idle reader commits its position if a log gets purged, or a clean-up waits."""

@@ -1,10 +1,12 @@
 """Each row that comes through a log gets its receipt, which is stored beside the publishing."""
 
+import json
 import uuid
 from contextlib import closing
+from urllib.request import urlopen
 
 import pytest
-from sqlalchemy import text
+from sqlalchemy import make_url, text
 
 from bridge.config import load_config
 from bridge.kafka.produce.open_transactions import KafkaTails
@@ -13,6 +15,7 @@ from tests.hostile.relays import Relay
 from tests.integration.cleaning import cleaner_of, table_of
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import DATABASES, url_of
+from tests.services.ports import reserve_port
 from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.extended, pytest.mark.sampled]
@@ -116,3 +119,70 @@ def test_a_relay_that_is_killed_before_its_receipts_has_not_committed(stage):
     assert stage.values() == {"a": [1, 2]}
     with table_of(stage) as table:
         assert {len(row.numbers) for row in table.old_rows(9)} == {1}
+
+
+def _assert_no_trouble(relay):
+    events = {json.loads(line)["event"] for line in relay.printed().splitlines()}
+    assert events.isdisjoint({"failed", "table_not_cleaned", "outbox_not_purged"}), relay.printed()
+
+
+@pytest.mark.slow
+def test_a_long_lock_on_the_receipts_only_delays_publishing(stage):
+    stage.create_outbox()
+    before = _install(stage)
+    stage.drain()
+    lock = f"LOCK {before}" if stage.is_postgres else f"LOCK TABLES {before} READ"
+    with Relay(stage.bridge) as relay:
+        stage.write("a", 1)
+        wait_until(lambda: not stage.sql("SELECT 1 FROM outbox"), 90, "the clean-up")
+        with closing(stage.engine.connect()) as locking:
+            locking.execute(text(lock))
+            stage.write("a", 2)
+            wait_until(lambda: "receipts_delayed" in relay.printed(), 60, "the abort")
+        wait_until(lambda: not stage.sql("SELECT 1 FROM outbox"), 90, "the clean-up")
+        _assert_no_trouble(relay)
+    assert stage.values() == {"a": [1, 2]}
+
+
+@pytest.mark.parametrize("stage", ["mariadb"], indirect=True)
+def test_receipts_wait_for_row_locks_such_as_those_of_a_checksum(stage):
+    stage.create_outbox()
+    _install(stage)
+    stage.drain()
+    waiting = (
+        "SELECT 1 FROM information_schema.processlist "
+        "WHERE db = DATABASE() AND info LIKE 'INSERT IGNORE%' AND time_ms > 200"
+    )
+    with Relay(stage.bridge) as relay:
+        with closing(stage.engine.connect()) as locking:
+            locking.execute(text("SELECT * FROM bridge_before LOCK IN SHARE MODE"))
+            stage.write("a", 1)
+            wait_until(lambda: stage.sql(waiting), 60, "the receipt waits")
+        wait_until(lambda: stage.values() == {"a": [1]}, 60, "the record")
+        _assert_no_trouble(relay)
+
+
+@pytest.mark.slow
+def test_ten_connections_are_enough(stage):
+    """Roles have this limit, because the manual names it."""
+    role, port = f"relay_{uuid.uuid4().hex[:12]}", reserve_port()
+    stage.create_outbox()
+    stage.sql(
+        f"CREATE ROLE {role} LOGIN REPLICATION PASSWORD 'x' CONNECTION LIMIT 10"
+        if stage.is_postgres
+        else f"CREATE USER {role} IDENTIFIED BY 'x' WITH MAX_USER_CONNECTIONS 10"
+    )
+    stage.configure(delete_after_ms=0)
+    stage.bridge.call("init", "--relay-role", role)
+    url = make_url(stage.url).set(username=role, password="x").render_as_string(False)
+    stage.configure({"service": {"port": port.number}}, url=url, delete_after_ms=0)
+    with Relay(stage.bridge) as relay:
+        for number in range(3):
+            stage.write("a", number)
+            wait_until(lambda: not stage.sql("SELECT 1 FROM outbox"), 90, "the clean-up")
+            with urlopen(f"http://127.0.0.1:{port.number}/api/v1/status") as status:
+                shown = status.read().decode()
+            assert "connections" not in shown + relay.printed()
+        _assert_no_trouble(relay)
+    port.release()
+    assert stage.values() == {"a": [0, 1, 2]}

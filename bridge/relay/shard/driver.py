@@ -40,6 +40,7 @@ from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
 from bridge.relay.shard.reader_thread import ReaderThread
+from bridge.relay.shard.receipts import ReceiptsDelayedError
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["RelayDriver"]
@@ -220,16 +221,8 @@ class RelayDriver:
         if isinstance(effect, AttachJournal):
             self._note_attachment(isinstance(outcome, Attached))
         match effect, outcome:
-            case _, Failed(Verdict.NEW_PRODUCER | Verdict.FENCED, error, throttled=True):
-                self._log.info("throttled", error=error.what, hint="smaller transactions follow")
-                self.report = replace(self.report, proven=False)  # for the alert, if it lasts
-                self._observer.failed(self._shard, outcome, in_transaction=True)
             case _, Failed():
-                self._log_failure(effect, outcome)
-                self._alarm_if_fenced_often(outcome)
-                self._note_failure(outcome.error.detached())
-                publishing = isinstance(effect, Publish)
-                self._observer.failed(self._shard, outcome, in_transaction=publishing)
+                self._report_failure(effect, outcome)
             case _, PageRead():
                 self._report_left_out(outcome)
                 self._report_stall()
@@ -252,11 +245,22 @@ class RelayDriver:
             case _:
                 pass
 
-    def _log_failure(self, effect: Effect[OutboundRecord], failure: Failed) -> None:
-        self._log.warning(
-            "failed", during=type(effect).__name__, verdict=failure.verdict.name,
-            code=failure.error.code, error=failure.error.what,
-        )  # fmt: skip
+    def _report_failure(self, effect: Effect[OutboundRecord], failure: Failed) -> None:
+        error = failure.error
+        if isinstance(error, ReceiptsDelayedError):
+            self._log.info("receipts_delayed", error=error.what)
+            self.report = replace(self.report, proven=False)  # for the alert, if it lasts
+        elif failure.throttled and failure.verdict in (Verdict.NEW_PRODUCER, Verdict.FENCED):
+            self._log.info("throttled", error=error.what, hint="smaller transactions follow")
+            self.report = replace(self.report, proven=False)
+        else:
+            self._log.warning(
+                "failed", during=type(effect).__name__, verdict=failure.verdict.name,
+                code=error.code, error=error.what,
+            )  # fmt: skip
+            self._alarm_if_fenced_often(failure)
+            self._note_failure(error.detached())
+        self._observer.failed(self._shard, failure, in_transaction=isinstance(effect, Publish))
 
     def _reclassified(self, failure: Failed) -> Failed:
         """Decide about the errors that mean a wrong set-up at the start, and an outage later."""

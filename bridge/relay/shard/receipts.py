@@ -5,7 +5,7 @@ event is read again. So no published row stays in the table for lack of a receip
 """
 
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
@@ -15,14 +15,13 @@ from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, Page, UnreadableRow
 from bridge.core.relay.effects import Attached, Failed, Verdict
-from bridge.drivers.failures import outage
-from bridge.errors import BridgeError
+from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.relay.shard.runtime import Inbox, Runtime, Task
 
-__all__ = ["ReceiptRecorder"]
+__all__ = ["ReceiptRecorder", "ReceiptsDelayedError"]
 
 WAIT_S = 10.0
 """How long a transaction stays open for its receipts."""
@@ -32,6 +31,10 @@ _CLOSE_WAIT_MS = 1_000.0
 
 _Writes = Inbox[tuple[Callable[[], None], Future[None]] | tuple[()]]
 """Each write with its result. An empty tuple ends the thread."""
+
+
+class ReceiptsDelayedError(UnavailableError):
+    """The receipts wait, as for the lock of a `VACUUM FULL` or a backup."""
 
 
 class ReceiptRecorder(ForwardingReader):
@@ -58,11 +61,15 @@ class ReceiptRecorder(ForwardingReader):
         self._writes: _Writes = runtime.inbox()
         self._task: Task | None = None
         self._first_numbers: dict[Future[None], int] = {}  # of the writes that no cursor has passed
+        self._delayed: list[Future[None]] = []  # since the last write that was in time
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        attached = self._reader.attach(cursor)
         while self._first_numbers:  # their events are read again
             self._first_numbers.popitem()[0].cancel()
+        # The first delay may be a dead connection. A second one is a lock, and each further
+        # attempt would leave one more connection waiting for it.
+        wait(self._delayed[1:])
+        attached = self._reader.attach(cursor)
         self._writes.put(())  # that thread's connection may lead to a former primary
         self._writes, self._table = self._runtime.inbox(), self._open_table()
         run = partial(_store, self._writes, self._table)
@@ -84,9 +91,11 @@ class ReceiptRecorder(ForwardingReader):
                 if first <= passed:
                     stored.result(WAIT_S)
                     del self._first_numbers[stored]
+                    self._delayed.clear()
         except TimeoutError:
+            self._delayed.append(stored)
             what = f"the clean-up's receipts were not stored in bridge_before within {WAIT_S:.0f} s"
-            return Failed(Verdict.NEW_PRODUCER, outage(what))
+            return Failed(Verdict.NEW_PRODUCER, ReceiptsDelayedError(what, code="journal-stalled"))
         except BridgeError as e:
             return Failed(Verdict.NEW_PRODUCER, e)
         return None

@@ -71,6 +71,18 @@ def test_only_the_commit_of_those_events_waits(database, recorder, monkeypatch):
         assert recorder.await_stored(_after(1)).verdict is Verdict.NEW_PRODUCER
 
 
+def test_a_lock_gets_no_third_connection(database, recorder, monkeypatch):
+    monkeypatch.setattr(receipts, "WAIT_S", 0)
+    awaited = []
+    monkeypatch.setattr(receipts, "wait", lambda writes: awaited.append(len(writes)))
+    with database.lock:
+        for _ in range(2):
+            recorder.read(_after(0), settle=False)
+            assert isinstance(recorder.await_stored(_after(1)).error, receipts.ReceiptsDelayedError)
+            recorder.attach(None)
+    assert awaited == [0, 1]  # the first connection may only be dead
+
+
 def test_a_closed_connection_is_replaced_without_a_failure(database, recorder):
     database.failures = 1
     recorder.read(_after(0), settle=False)

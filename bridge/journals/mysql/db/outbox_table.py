@@ -177,6 +177,10 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             statement = f"DELETE FROM {quoted(self._table.table)} WHERE FALSE"
         primary_keys = [tuple(key) for *key, _copy in (row.location for row in rows)]
         params = {"primary_keys": primary_keys, "keys": [row.key for row in rows]}
+        return self._delete(statement, params)
+
+    def _delete(self, statement: str, params: Mapping[str, object]) -> int | None:
+        self._connected().rows(load(_FILE, "no_lock_wait"))
         with suppress(LockWaitError):
             return self._connected().changed(statement, params)
         return None
@@ -203,9 +207,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return [key for (key,) in self._rows("orphans", up_to=up_to, limit=limit)]
 
     def _delete_entries(self, entries: Sequence[str]) -> None:
-        params = _reader(self._table) | {"entries": entries}
-        with suppress(LockWaitError):
-            self._connected().rows(load(_FILE, "delete_receipts"), params)
+        self._delete(load(_FILE, "delete_receipts"), _reader(self._table) | {"entries": entries})
 
     def _receipts(self, keys: Sequence[str]) -> Sequence[tuple[Any, ...]]:
         return self._rows("receipts", keys=json.dumps(keys))

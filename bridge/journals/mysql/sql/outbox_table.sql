@@ -132,8 +132,12 @@ FROM (SELECT RIGHT(persistence_id, 32) AS digest, TRUE AS is_receipt FROM bridge
 GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
 
 -- name: settings
--- MySQL raises the wait to 1 s. In UTC no hour occurs twice.
-SET SESSION innodb_lock_wait_timeout = 0, time_zone = '+00:00'
+-- In UTC no hour occurs twice.
+SET SESSION time_zone = '+00:00'
+
+-- name: no_lock_wait
+-- MySQL raises the wait to 1 s.
+SET SESSION innodb_lock_wait_timeout = 0
 
 -- name: logs_statements
 SELECT @@log_bin AND @@binlog_format = 'STATEMENT'
