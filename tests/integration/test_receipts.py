@@ -11,6 +11,7 @@ from sqlalchemy import make_url, text
 from bridge.config import load_config
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.ops.context import JournalContext
+from bridge.relay.process.table_cleaner import DELETED_ROWS
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import cleaner_of, table_of
 from tests.integration.outbox_stage import OutboxStage
@@ -119,6 +120,20 @@ def test_a_relay_that_is_killed_before_its_receipts_has_not_committed(stage):
     assert stage.values() == {"a": [1, 2]}
     with table_of(stage) as table:
         assert {len(row.numbers) for row in table.old_rows(9)} == {1}
+
+
+def test_deleting_receipts_passes_those_that_are_being_written(stage):
+    """A scan of all receipts would meet the locked one, and cost more the more rows are kept."""
+    stage.create_outbox()
+    before = _install(stage)
+    keys = [f"{number:032X}" for number in range(6 * DELETED_ROWS)]
+    with table_of(stage) as table, closing(stage.engine.connect()) as writing:
+        table.add_receipts(list(enumerate(keys, start=1)))
+        last = stage.sql(f"SELECT * FROM {before} ORDER BY persistence_id DESC LIMIT 1")[0]
+        condition = " AND ".join(f"{column} = :{column}" for column in last._fields)
+        writing.execute(text(f"DELETE FROM {before} WHERE {condition}"), last._asdict())
+        table.delete_receipts(keys[:DELETED_ROWS])
+    assert len(stage.sql(f"SELECT 1 FROM {before}")) == 5 * DELETED_ROWS
 
 
 def _assert_no_trouble(relay):

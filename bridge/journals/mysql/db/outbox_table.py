@@ -207,7 +207,8 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return [key for (key,) in self._rows("orphans", up_to=up_to, limit=limit)]
 
     def _delete_entries(self, entries: Sequence[str]) -> None:
-        self._delete(load(_FILE, "delete_receipts"), _reader(self._table) | {"entries": entries})
+        params = _reader(self._table) | {"entries": json.dumps(entries)}
+        self._delete(self._statement("delete_receipts"), params)
 
     def _receipts(self, keys: Sequence[str]) -> Sequence[tuple[Any, ...]]:
         return self._rows("receipts", keys=json.dumps(keys))

@@ -115,8 +115,11 @@ FROM JSON_TABLE(%(receipts)s, '$[*]' COLUMNS (number BIGINT PATH '$[0]',
                                               digest CHAR(32) CHARACTER SET utf8mb4 PATH '$[1]')) AS sent
 
 -- name: delete_receipts
-DELETE noted FROM bridge_before AS noted FORCE INDEX (PRIMARY)
-WHERE noted.app = %(app)s AND noted.journal = %(journal)s AND noted.persistence_id IN %(entries)s
+-- With an IN list, MariaDB may scan all receipts, and fail at one that is being written.
+DELETE noted
+FROM JSON_TABLE(%(entries)s, '$[*]' COLUMNS (entry VARCHAR(255) CHARACTER SET utf8mb4 PATH '$')) AS listed
+STRAIGHT_JOIN bridge_before AS noted FORCE INDEX (PRIMARY)
+WHERE noted.app = %(app)s AND noted.journal = %(journal)s AND noted.persistence_id = listed.entry COLLATE {collation}
 
 -- name: has_orphans
 SELECT COUNT(DISTINCT persistence_id) > (SELECT COUNT(*) FROM {journal_table}) FROM bridge_before
