@@ -21,6 +21,7 @@ _LOGGER: Final = "bridge"
 _HANDLER: Final = "bridge-command"
 _QUIETER: Final = {
     "cassandra": logging.CRITICAL,  # logs each failure that it raises, and each unreachable node
+    "psycopg": logging.ERROR,  # warns while it cleans up after an error that it raises
     "pymysqlreplication": logging.ERROR,  # warns of reconnecting, which bridge prevents
 }
 

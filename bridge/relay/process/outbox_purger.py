@@ -12,7 +12,7 @@ from typing import Protocol, runtime_checkable
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.parking import ParkedEntity
-from bridge.errors import BridgeError
+from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.ports.outbox import Outbox
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
@@ -99,10 +99,10 @@ class OutboxPurger(PurgerThread):
         self._log_limiter = LogRateLimiter(QUIET_S)
         self._pause_ms = PERIOD_MS
         self._due_ms = 0.0
-        self._is_urgent = False
+        self._is_urgent = self._is_retry = False
 
     def finish(self) -> None:
-        self._leads = True
+        self._leads = self._is_retry = True  # no further round follows
         self._attempt(self._round)
         self._drop()
 
@@ -141,6 +141,7 @@ class OutboxPurger(PurgerThread):
 
     def _round(self, outbox: Outbox) -> None:
         if (checkpoint := outbox.checkpoint()) is None:
+            self._is_retry = False
             return
         try:
             published = self._published()
@@ -157,6 +158,7 @@ class OutboxPurger(PurgerThread):
             self._drop()
             return
         self._purge(outbox)
+        self._is_retry = False
 
     def _is_outdated(self, cursor: Cursor) -> bool:
         """The database keeps two witnesses, and a relay may replace both during a slow round."""
@@ -164,9 +166,11 @@ class OutboxPurger(PurgerThread):
         return now is None or now.cursor.identity != cursor.identity
 
     def _warn(self, error: BridgeError) -> None:
-        """Log a failure: no event depends on a purge, and the next round retries."""
-        if self._log_limiter.due(error.hint):
+        """Log a failure, unless the next round may cure it, as after a deadlock."""
+        persists = self._is_retry or not isinstance(error, UnavailableError)
+        if persists and self._log_limiter.due(error.hint):
             _log.warning("outbox_not_purged", error=error.what, hint=error.hint)
+        self._is_retry = True
 
     def _drop(self) -> None:
         outbox, self._outbox, self._is_urgent = self._outbox, None, False

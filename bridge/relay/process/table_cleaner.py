@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from bridge.core.clean_up import CleanUpReport, DeletionProof, KeptBecause, OldRow
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import Position, has_passed
-from bridge.errors import BridgeError
+from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.ports.outbox_table import REPORT_KEY, OutboxTable, RowRefusedError
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter
@@ -147,8 +147,9 @@ class TableCleaner(PurgerThread):
             self._store_report(table)
         except BridgeError as e:
             self._drop()
+            persists = self._report.error or not isinstance(e, UnavailableError)
             self._report = replace(self._report, error=e.what, hint=e.hint)
-            if self._log_limiter.due(e.hint):
+            if persists and self._log_limiter.due(e.hint):
                 _log.warning("table_not_cleaned", error=e.what, hint=e.hint)
             pause_ms = self._rest_ms
         self._observe(self._report, self._report.deleted - deleted)

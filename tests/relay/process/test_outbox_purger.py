@@ -98,6 +98,23 @@ def test_an_unavailable_database_is_retried() -> None:
     purger.close()
 
 
+@pytest.mark.parametrize(("failing", "warnings"), [({1, 3}, 0), ({1, 2}, 1)])
+def test_an_outage_is_a_warning_if_the_next_round_fails_too(failing, warnings):
+    class Deadlocked(_Outbox):
+        def purge(self):
+            if self.claims in failing:
+                raise UnavailableError("deadlock")
+            return False
+
+    outbox = Deadlocked(1)
+    purger = _purger(outbox, JournalProgress(_CURSOR, []))
+    with capture_logs() as logs:
+        purger.lead(True)
+        wait_until(lambda: outbox.claims > 4)
+        purger.close()
+    assert [line["event"] for line in logs] == ["outbox_not_purged"] * warnings
+
+
 @pytest.mark.parametrize(("witness", "is_reported"), [("read", True), ("renewed", False)])
 def test_a_missing_witness_is_reported_only_if_the_cursor_still_names_it(witness, is_reported):
     class Changed(_Outbox):

@@ -254,6 +254,15 @@ def test_rows_without_proof_are_a_warning_unless_the_start_explains_them(starts_
     assert [(line["log_level"], line["first"]) for line in kept] == [(level, ["1"])]
 
 
+def test_an_outage_is_a_warning_if_the_next_round_fails_too():
+    stage = _Stage([_row(1)])
+    stage.table.error = UnavailableError("the connection broke")
+    for expected in ([], ["table_not_cleaned"]):
+        with capture_logs() as logs:
+            stage.cleaner.step()
+        assert [line["event"] for line in logs] == expected
+
+
 def test_a_failure_is_reported_and_a_successor_continues_the_report():
     stage = _Stage([_row(1), _row(2)])
     stage.rounds()

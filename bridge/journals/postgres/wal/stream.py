@@ -165,8 +165,9 @@ class WalStream:
 
     @staticmethod
     def _ended(reason: bytes) -> UnavailableError:
+        cause = reason.decode(errors="replace") or "it has ended the stream, as at a shutdown"
         return failures.outage(
-            f"PostgreSQL does not send its write-ahead log: {reason.decode(errors='replace')}",
+            f"PostgreSQL does not send its write-ahead log: {cause}",
             "each shard's relay, and each command that queries the "
             "journal, takes one of max_replication_slots and one of max_wal_senders",
         )
