@@ -18,7 +18,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import Marks, RowRefusedError
 from bridge.journals.postgres.db.byte_arrays import ByteArray, ByteArrayDumper
-from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors, own_session
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.state import PostgresState
@@ -179,7 +179,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     def _add(self, name: str, encoded: dict[str, object]) -> None:
         with database_errors(f"storing the receipts of {self._table.display_name}"):
             try:
-                self._connected().execute(self._add_statements[name], encoded)
+                self._connected().execute(self._add_statements[name], encoded, prepare=True)
             except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
                 warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
 
@@ -266,6 +266,9 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             for state in self._states:
                 state.locate(conn)
             yield conn
+
+    def _prepare(self, conn: _Conn, /) -> None:
+        own_session(conn)
 
     def _connect(self) -> _Conn:
         conn = connect(self._url, self._label, unfiltered=True)
