@@ -9,7 +9,7 @@ from django.db.migrations.loader import MigrationLoader
 
 from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
 from bridge.journals.shared.own_schema import own_schema_name
-from bridge.journals.shared.witness import FLUSHED_KEY
+from bridge.journals.shared.restores.witness import FLUSHED_KEY
 
 __all__ = ["create_tables_without_migrations", "forget_witnesses_after_flush", "refuse_overwriting"]
 

@@ -21,11 +21,15 @@ from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.ports.verify import VerifySource
-from bridge.journals.shared.checkpoints import SqlOutbox
 from bridge.journals.shared.factories import SqlFactories
-from bridge.journals.shared.purged_keys import ReaderWithPurgedKeys
-from bridge.journals.shared.renumbered import RenumberedOutbox, RenumberedReader, RenumberedSource
-from bridge.journals.shared.renumbering import Renumbering
+from bridge.journals.shared.trigger.purge import SqlOutbox
+from bridge.journals.shared.trigger.purged_keys import ReaderWithPurgedKeys
+from bridge.journals.shared.trigger.renumbering import (
+    RenumberedOutbox,
+    RenumberedReader,
+    RenumberedSource,
+    Renumbering,
+)
 
 __all__ = [
     "backend_of",

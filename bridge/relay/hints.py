@@ -4,7 +4,7 @@ import re
 
 from bridge.config import Config
 from bridge.errors import BridgeError
-from bridge.journals.shared.witness import IF_LOG_GAP
+from bridge.journals.shared.restores.witness import IF_LOG_GAP
 
 __all__ = ["complete_hint"]
 

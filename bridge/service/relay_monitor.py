@@ -16,7 +16,7 @@ from bridge.core.model.losses import BYPASSED_ROWS, LossCause
 from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import BridgeError
 from bridge.journals.ports.health import SWITCHOVER_STATES
-from bridge.journals.shared.log_silence import silent_log
+from bridge.journals.shared.log.silence import silent_log
 from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.ops.audit.losses import losses_json

@@ -8,7 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from bridge.cli.verify import watch_journal
-from bridge.journals.postgres.wal.retention import KEPT_S
+from bridge.journals.postgres.wal.retention.advancing import KEPT_S
 
 
 @pytest.fixture(autouse=True)

@@ -9,7 +9,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox import Outbox, PurgeCheckpoint
-from bridge.journals.shared.checkpoints import SqlOutbox
+from bridge.journals.shared.trigger.purge import SqlOutbox
 from tests.contracts.journal_subject import JournalSubject, Key, Reading, keys
 
 __all__ = ["OutboxContract", "OutboxSubject", "purge", "sizes"]

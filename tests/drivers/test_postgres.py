@@ -13,7 +13,7 @@ from bridge.drivers import failures
 from bridge.errors import UnavailableError
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.postgres.db.connection import connect, database_errors
-from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.projections import SqlStore
 from tests.drivers.probes import (
     BAD_URL,

@@ -8,7 +8,7 @@ import pytest
 from bridge.config import load_config
 from bridge.core.model.gtids import Gtid, GtidState
 from bridge.core.model.positions import BinlogPosition
-from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from bridge.journals.postgres.wal.retention.advancing import KEPT_BYTES
 from bridge.journals.registry import open_installer
 from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from bridge.journals.postgres.wal.retention.advancing import KEPT_BYTES
 from tests.hostile.relays import Relay
 from tests.integration.outbox_stage import OutboxStage
 from tests.waiting import wait_until

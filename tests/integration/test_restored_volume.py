@@ -8,7 +8,7 @@ import pytest
 
 from bridge.config import load_config
 from bridge.core.model.restore_digests import is_witnessed
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
 from bridge.kafka.factory import cursor_store
 from bridge.writer import Event, append
 from tests.integration.outbox_stage import OutboxStage

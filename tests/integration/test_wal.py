@@ -8,7 +8,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from bridge.journals.postgres.wal.retention.advancing import KEPT_BYTES
 from tests.integration.conftest import StageFactory
 from tests.integration.stage import TAG, Stage, rows
 from tests.services import PostgresServer

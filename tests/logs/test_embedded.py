@@ -26,7 +26,7 @@ logging.basicConfig(filename="app.log", format="%(levelname)s %(name)s %(message
 structlog.configure(processors=[lambda *_: 1 / 0])
 before = state()
 
-import bridge.journals.mysql.binlog.stream, bridge.testing, bridge.writer.s3
+import bridge.journals.mysql.binlog.stream.connection, bridge.testing, bridge.writer.s3
 from bridge.projections import Projection
 from bridge.logs import get_logger
 

@@ -15,7 +15,7 @@ from bridge.journals.memory import snapshot as memory_journal
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.identity import _MemoryState
 from bridge.journals.memory.snapshot import MemoryJournal
-from bridge.journals.shared import witness
+from bridge.journals.shared.restores import witness
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
 from tests.simulation.mutation import Mutation

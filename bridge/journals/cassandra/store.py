@@ -23,7 +23,7 @@ from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.sweep import list_entities
 from bridge.journals.cassandra.table import CassandraTable
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraStore"]

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from bridge.core.model.rows import JournalRow, new_row
 from bridge.core.watermark.requests import EventRange
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.row_mapper import manifest
+from bridge.journals.shared.rows.mapper import manifest
 from bridge.journals.watermark.events import converted
 
 __all__ = ["SET_PARTITION_SIZE", "CassandraTable", "Slice"]

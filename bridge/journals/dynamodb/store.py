@@ -21,7 +21,7 @@ from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.sweep import EntityLister
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.journals.dynamodb.table_description import TableDescription, describe
-from bridge.journals.shared.witness import mismatch
+from bridge.journals.shared.restores.witness import mismatch
 from bridge.writer.aws_errors import dynamodb_errors
 
 __all__ = ["DynamodbStore"]

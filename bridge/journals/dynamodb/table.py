@@ -6,7 +6,7 @@ from decimal import Decimal
 from typing import Any
 
 from bridge.core.model.rows import JournalRow
-from bridge.journals.shared.row_mapper import manifest
+from bridge.journals.shared.rows.mapper import manifest
 from bridge.journals.watermark.events import converted
 from bridge.writer.dynamodb.items import Item
 

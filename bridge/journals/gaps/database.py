@@ -7,7 +7,7 @@ from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.id_reuse import SentinelStore
+from bridge.journals.shared.restores.id_reuse import SentinelStore
 
 __all__ = ["GapsDatabase", "ProbesRows", "TransactionHorizon"]
 

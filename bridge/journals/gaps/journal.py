@@ -26,9 +26,9 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.gaps.database import GapsDatabase, ProbesRows, TransactionHorizon
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
-from bridge.journals.shared.id_reuse import IdReuseDetector
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.restores.id_reuse import IdReuseDetector
+from bridge.journals.shared.restores.witness import REANCHOR
 
 __all__ = ["GapsJournal"]
 

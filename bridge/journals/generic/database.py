@@ -23,8 +23,8 @@ from bridge.journals.generic.state import GenericState
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import row_key, unparsed
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
-from bridge.journals.shared.witness import Witness, new_token
+from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, SentinelEvent
+from bridge.journals.shared.restores.witness import Witness, new_token
 
 __all__ = ["EmptyHorizon", "GenericDatabase"]
 

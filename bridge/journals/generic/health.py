@@ -14,8 +14,8 @@ from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, size_of, unparsed
 from bridge.journals.ports.health import JournalHealth, Lag
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.row_mapper import distinct_tags
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.shared.rows.mapper import distinct_tags
 from bridge.layouts import BRIDGE
 
 __all__ = ["GenericHealth"]

@@ -15,9 +15,9 @@ from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_bytes, as_text, size_of, unparsed
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.raw_row import RawRow
-from bridge.journals.shared.row_mapper import RowMapper
+from bridge.journals.shared.rows.mapper import RowMapper
+from bridge.journals.shared.rows.page_builder import Content, take_page
+from bridge.journals.shared.rows.raw import RawRow
 from bridge.layouts import BRIDGE
 
 __all__ = ["GenericPageReader", "lookups"]

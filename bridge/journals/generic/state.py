@@ -14,7 +14,7 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["GenericState"]
 

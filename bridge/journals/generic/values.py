@@ -9,7 +9,7 @@ from sqlalchemy.sql.elements import ColumnElement
 from sqlalchemy.types import NullType
 
 from bridge.core.model.rows import RowKey
-from bridge.journals.shared.row_mapper import usable_id
+from bridge.journals.shared.rows.mapper import usable_id
 from bridge.writer.tables import MYSQL_DIALECTS
 
 __all__ = ["as_bytes", "as_text", "row_key", "size_of", "unparsed"]

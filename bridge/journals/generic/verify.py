@@ -24,8 +24,8 @@ from bridge.journals.ports.verify import (
     text_of,
 )
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, payload_digest, row_content
-from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.shared.verify.digests import MAX_TEXT_BYTES, payload_digest, row_content
+from bridge.journals.shared.verify.source import tag_reader
 from bridge.layouts import BRIDGE
 
 __all__ = ["GenericSource"]

@@ -11,8 +11,8 @@ from bridge.journals.gaps.database import TransactionHorizon
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.identity import MemoryIdentity
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, SentinelEvent
+from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MemoryFence", "MemoryGaps"]
 

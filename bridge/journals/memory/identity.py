@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from bridge.core.model.cursor import JournalIdentity
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
 
 __all__ = ["MemoryIdentity"]
 

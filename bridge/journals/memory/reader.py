@@ -11,7 +11,7 @@ from bridge.errors import OperatorError
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.identity import MemoryIdentity
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MemoryReader"]
 

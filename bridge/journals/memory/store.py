@@ -17,7 +17,7 @@ from bridge.core.watermark.requests import (
 from bridge.drivers.failures import not_connected
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.identity import MemoryIdentity
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MemoryFeed", "MemoryUnorderedStore"]
 

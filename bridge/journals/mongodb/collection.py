@@ -8,7 +8,7 @@ from typing import Any
 
 from bridge.core.model.rows import JournalRow, new_row
 from bridge.core.watermark.requests import EventRange
-from bridge.journals.shared.row_mapper import manifest
+from bridge.journals.shared.rows.mapper import manifest
 from bridge.journals.watermark.events import converted
 
 __all__ = ["Fields", "MongodbCollection"]

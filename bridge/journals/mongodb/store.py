@@ -27,8 +27,8 @@ from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.event_reader import MongodbEventReader
 from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.mongodb.state import MongodbState
-from bridge.journals.shared.row_mapper import usable_id
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.shared.rows.mapper import usable_id
 
 __all__ = ["MongodbStore"]
 

@@ -17,7 +17,7 @@ StateChange = Callable[[Mapping[str, str]], Mapping[str, str]]
 
 
 class StateTable(Protocol[Conn]):
-    """The rows of one relay, as `bridge.journals.shared.witness` needs them."""
+    """The rows of one relay, as `bridge.journals.shared.restores.witness` needs them."""
 
     @property
     def relay(self) -> tuple[str, str]:

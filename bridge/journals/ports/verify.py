@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import persistence_id_bytes
-from bridge.journals.shared.verify_digests import RowContent
+from bridge.journals.shared.verify.digests import RowContent
 
 __all__ = [
     "Numbers",

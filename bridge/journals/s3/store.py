@@ -21,7 +21,7 @@ from bridge.journals.ports.state import StateChange
 from bridge.journals.s3.discovery import S3Discovery
 from bridge.journals.s3.event_reader import S3EventReader
 from bridge.journals.s3.session import S3Session
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3.keys import STATE
 from bridge.writer.s3.objects import LISTED_MAX, JournalObjects

@@ -1,1 +1,1 @@
-"""Logic that several backends use: witness, purge checkpoints, row mapping, named SQL."""
+"""Logic that several backends use."""

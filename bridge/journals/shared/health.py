@@ -12,10 +12,10 @@ from bridge.journals.ports.losses import (
     UNDONE_KEY,
     UNREAD_KEY,
 )
-from bridge.journals.shared.interruptions import CAUSE_KEY
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.trigger.interruptions import CAUSE_KEY
 
 __all__ = ["SqlHealth"]
 

@@ -14,12 +14,12 @@ from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.ports.outbox_table import MARKS_KEY, OutboxTable
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
-from bridge.journals.shared.raw_row import PAYLOAD, SIZE, RawRow
-from bridge.journals.shared.repeated_rows import UNCHECKED_KEY, UUID
-from bridge.journals.shared.row_mapper import RowMaker
+from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.shared.rows.mapper import RowMaker
+from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.verify_tags import tag_reader
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY, UUID
+from bridge.journals.shared.verify.source import tag_reader
 from bridge.layouts import Layout, reference
 from bridge.logs import get_logger
 from bridge.logs.repeats import LogRateLimiter

@@ -10,7 +10,7 @@ from bridge.core.model.positions import Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.ports.state import Conn, StateTable
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["CHECKPOINT_KEY", "SqlState"]
 

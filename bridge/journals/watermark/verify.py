@@ -11,8 +11,8 @@ from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import SetupError
 from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, text_of
-from bridge.journals.shared.verify_digests import RowContent, payload_digest, row_content
-from bridge.journals.shared.verify_tags import valid_tags
+from bridge.journals.shared.verify.digests import RowContent, payload_digest, row_content
+from bridge.journals.shared.verify.source import valid_tags
 from bridge.layouts import BRIDGE
 
 __all__ = ["StoredEvent", "UnorderedSource"]

@@ -15,7 +15,7 @@ from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import event_id_digest
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, VerifySource, source_event
-from bridge.journals.shared.verify_digests import RowContent
+from bridge.journals.shared.verify.digests import RowContent
 from bridge.ops.audit.event_numbers import EventIdentity, EventNumbers
 from bridge.ops.audit.journal_rows import rows_from
 from bridge.ops.audit.journal_topics import journal_topics

@@ -10,7 +10,7 @@ from bridge.envelope.digest import content_digest
 from bridge.envelope.headers import FORMAT_HEADER
 from bridge.envelope.placed_headers import own_headers
 from bridge.errors import UnavailableError
-from bridge.journals.shared.verify_digests import RecordContent, record_content
+from bridge.journals.shared.verify.digests import RecordContent, record_content
 from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings

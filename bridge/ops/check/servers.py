@@ -11,7 +11,7 @@ from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_outbox_table
-from bridge.journals.shared.witness import IF_LOG_GAP, REANCHOR
+from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
 from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
 from bridge.kafka.admin.topic_risks import topic_risks
 from bridge.kafka.admin.topics import (

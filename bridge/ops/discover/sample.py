@@ -7,7 +7,7 @@ from typing import Final
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import RowEncoder, TopicFacts
 from bridge.errors import shortened
-from bridge.journals.shared.row_mapper import RAW_PREFIX, RowMapper
+from bridge.journals.shared.rows.mapper import RAW_PREFIX, RowMapper
 from bridge.kafka.factory import topic_names
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 from bridge.layouts.references import SCHEMA, TABLE

@@ -10,7 +10,7 @@ from bridge.core.model.losses import LossCause
 from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, FencedError, OperatorError
 from bridge.journals.registry import open_health
-from bridge.journals.shared.witness import FlushedError
+from bridge.journals.shared.restores.witness import FlushedError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, read_parked
 from bridge.logs import get_logger

@@ -15,16 +15,15 @@ from bridge.journals.registry import (
     renumbering_of,
     trigger_numbers_events,
 )
-from bridge.journals.shared.renumbered import RenumberedSource, renumbered
-from bridge.journals.shared.renumbering import Renumbering
-from bridge.journals.shared.verify_digests import payload_digest
-from bridge.journals.shared.witness import (
+from bridge.journals.shared.restores.witness import (
     AFTER_FLUSH,
     FLUSHED,
     FlushedError,
     FlushedProblem,
     new_token,
 )
+from bridge.journals.shared.trigger.renumbering import RenumberedSource, Renumbering, renumbered
+from bridge.journals.shared.verify.digests import payload_digest
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.cut_over import CutOver, event_id_digest
 from bridge.envelope.digest import RowDigests, stored_digests
-from bridge.journals.shared.renumbering import Renumbering
+from bridge.journals.shared.trigger.renumbering import Renumbering
 from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import read_records

@@ -7,7 +7,7 @@ from bridge.core.model.positions import GapsPosition, SequencePosition, WindowPo
 from bridge.core.model.restore_digests import is_witnessed
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.shared.restore_digests import require_last_events
+from bridge.journals.shared.restores.last_events import require_last_events
 from bridge.kafka.factory import parked_store
 from bridge.ops.context import JournalContext
 

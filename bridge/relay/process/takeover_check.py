@@ -20,7 +20,7 @@ from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_health, open_installer
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.restores.witness import REANCHOR
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import cursor_store, routing_of

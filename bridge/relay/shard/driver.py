@@ -31,7 +31,7 @@ from bridge.core.relay.effects import (
 from bridge.core.relay.machine import Phase, RelayMachine
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError, shortened
-from bridge.journals.shared.witness import NO_TIMELINE
+from bridge.journals.shared.restores.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
 from bridge.logs.losses import recording_losses, report_loss

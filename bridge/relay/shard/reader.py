@@ -31,7 +31,7 @@ from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.shared.restore_digests import require_last_events
+from bridge.journals.shared.restores.last_events import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.idle_reads import IdleReads

@@ -12,7 +12,7 @@ from tests.journals.mysql.subject import ACTOR_TS, ACTOR_TS_LOG, BRIDGE, MysqlSu
 def _whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep binlog readers from cutting a page short when the machine is busy."""
     for limit in ("READ_S", "RECENT_READ_S"):
-        monkeypatch.setattr(f"bridge.journals.mysql.binlog.reader.{limit}", 60.0)
+        monkeypatch.setattr(f"bridge.journals.mysql.binlog.stream.reader.{limit}", 60.0)
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from bridge.journals.shared.page_builder import take_columns
+from bridge.journals.shared.rows.page_builder import take_columns
 from tests.contracts.journal_subject import Reading
 from tests.journals.mysql.subject import BRIDGE, BRIDGE_LOG, MysqlSubject
 from tests.services.mysql import numbers

@@ -42,7 +42,7 @@ def foreign(roles: tuple[str, str, str], database_url: str) -> Iterator[ForeignJ
 def whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep WAL readers from cutting a page short when the server is waiting for CPU time."""
     for limit in ("HELD_S", "READ_S"):
-        monkeypatch.setattr(f"bridge.journals.postgres.wal.reader.{limit}", 60.0)
+        monkeypatch.setattr(f"bridge.journals.postgres.wal.stream.reader.{limit}", 60.0)
 
 
 @pytest.fixture

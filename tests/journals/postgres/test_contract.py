@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.installer import WalInstaller
+from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal import JournalContract
 from tests.contracts.journal_id_reuse import IdReuseContract

@@ -2,8 +2,7 @@
 
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.effects import Attached
-from bridge.journals.shared.renumbered import RenumberedReader
-from bridge.journals.shared.renumbering import Renumbering
+from bridge.journals.shared.trigger.renumbering import RenumberedReader, Renumbering
 
 _NUMBERS = Renumbering.of(100, [(1, 7), (2, 8), (4, 3), (5, 10)])
 

@@ -15,8 +15,8 @@ from bridge.core.model.rows import UnreadableRow
 from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.records import RowEncoder
 from bridge.envelope.topic_names import TopicNames
-from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import RowMapper
+from bridge.journals.shared.rows.mapper import RowMapper
+from bridge.journals.shared.rows.page_builder import Content, take_page
 from bridge.kafka.memory.adapters import MemoryTopics
 from bridge.kafka.memory.broker import MemoryBroker
 from bridge.layouts import BRIDGE, THIRD_PARTY_LAYOUTS, TagColumn

@@ -7,7 +7,7 @@ from ruamel.yaml import YAML
 
 from bridge.config.load import load_config
 from bridge.errors import SetupError
-from bridge.journals.mysql.binlog import checks
+from bridge.journals.mysql.binlog.setup import checks
 from bridge.layouts import THIRD_PARTY_LAYOUTS, reference
 from bridge.ops.discover.database import BINLOG_SETTINGS
 from bridge.ops.discover.guessing import likelihood

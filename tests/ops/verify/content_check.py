@@ -6,7 +6,7 @@ from bridge.core.model.limits import STAND_IN_PREFIX, EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.envelope.headers import HeaderFactory, ReservedHeaderError
 from bridge.journals.ports.verify import VerifySource
-from bridge.journals.shared.verify_digests import record_content
+from bridge.journals.shared.verify.digests import record_content
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord, differing_parts
 
 __all__ = ["MAX_PAYLOAD", "require_same_content"]

@@ -12,7 +12,7 @@ from bridge.errors import OperatorError
 from bridge.journals.mysql.polling import verify as mysql
 from bridge.journals.mysql.polling.verify import MysqlSource
 from bridge.journals.ports.verify import RowState, SourceRow
-from bridge.journals.shared.verify_digests import record_content
+from bridge.journals.shared.verify.digests import record_content
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject
 
 EXPECTED, PENDING, BEFORE_START = RowState.EXPECTED, RowState.PENDING, RowState.BEFORE_START

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.verify_digests import payload_digest, row_content
+from bridge.journals.shared.verify.digests import payload_digest, row_content
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.verify import SqliteSource
 from bridge.journals.sqlite.setup.installer import SqliteInstaller

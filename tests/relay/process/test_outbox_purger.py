@@ -11,7 +11,7 @@ from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import SequencePosition
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.shared.witness import mismatch
+from bridge.journals.shared.restores.witness import mismatch
 from bridge.relay.process import outbox_purger as module
 from bridge.relay.process import purger_thread
 from bridge.relay.process.outbox_purger import JournalProgress, OutboxPurger

@@ -4,8 +4,8 @@ from functools import partial
 
 from bridge.journals.mysql.binlog.gtid_range import end_of_visible
 from bridge.journals.mysql.binlog.health import BinlogHealth
-from bridge.journals.mysql.binlog.installer import BinlogInstaller
 from bridge.journals.mysql.binlog.journal import BinlogJournal
+from bridge.journals.mysql.binlog.setup.installer import BinlogInstaller
 from bridge.journals.mysql.binlog.verify import open_binlog_source
 from bridge.journals.mysql.db.outbox_table import MysqlOutboxTable
 from bridge.journals.mysql.polling.factory import table_of

@@ -4,12 +4,15 @@ import json
 from typing import NamedTuple
 
 from bridge.core.model.gtids import NO_GTIDS, GtidState
-from bridge.journals.mysql.binlog.rows import UnreadableError
+from bridge.core.model.positions import BinlogPosition
+from bridge.core.model.rows import Page, RowKey
+from bridge.journals.mysql.binlog.events.rows import UnreadableError
+from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.shared.log_gap import LOG_GAP_KEY, warn_of_gap
+from bridge.journals.shared.log.gap import LOG_GAP_KEY, warn_of_gap
 
 __all__ = [
     "LAST_SKIPPED",
@@ -17,6 +20,7 @@ __all__ = [
     "Gap",
     "SkippedEntries",
     "last_skipped",
+    "overtaken",
     "record_gap",
     "recorded_gap",
 ]
@@ -103,3 +107,28 @@ class SkippedEntries:
             )
         record_gap(session, reader, Gap(why, until))
         session.rows(load("state", "forget_witnesses"), {"app": app, "journal": journal})
+
+
+def overtaken(
+    session: MysqlSession, table: MysqlTable, page: Page, last_skipped: GtidState
+) -> set[RowKey]:
+    """Return the keys of a page's events that the rows of a later unreadable entry may precede.
+
+    Those rows are published with the backfill: the table does not show which entry wrote a row.
+    Without sequence numbers, every event before the end of `last_skipped` is late: the backfill
+    lists no entities, and its rows may be deleted by now.
+    """
+    if not isinstance(page.window, BinlogPosition) or page.window.taken.covers(last_skipped):
+        return set()
+    earlier = (row for row in page.rows if not _follows(row.place[0], last_skipped))
+    keys = {RowKey(row.persistence_id, row.sequence_nr) for row in earlier}
+    if table.numbers_events or not keys:
+        return keys
+    app, journal = table.reader or ("", "")
+    params = {"app": app, "journal": journal, "ids": list({stored_id(pid) for pid, _ in keys})}
+    highest: dict[str, int] = dict(session.rows(load("binlog", "highest_before"), params))
+    return {key for key in keys if key[1] < highest.get(stored_id(key[0]), key[1])}
+
+
+def _follows(before: object, gtids: GtidState) -> bool:
+    return GtidState.parse(str(before)).covers(gtids)

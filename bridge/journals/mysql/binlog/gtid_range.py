@@ -8,7 +8,7 @@ from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.mysql.db.server import release
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
-from bridge.journals.shared.witness import IF_LOG_GAP, REANCHOR
+from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
 from bridge.retry import attempts
 
 __all__ = [

@@ -9,9 +9,9 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.gtid_range import end_now
-from bridge.journals.mysql.binlog.reader import open_log, pending_rows
-from bridge.journals.mysql.binlog.reset_detector import require_same_log
-from bridge.journals.mysql.binlog.start import start_position
+from bridge.journals.mysql.binlog.setup.reset_detector import require_same_log
+from bridge.journals.mysql.binlog.setup.start import start_position
+from bridge.journals.mysql.binlog.stream.reader import open_log, pending_rows
 from bridge.journals.mysql.polling.health import MysqlHealth
 from bridge.journals.ports.health import Lag
 from bridge.journals.ports.journal import PageLimits

@@ -19,26 +19,29 @@ from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, OperatorError, SetupError
-from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.binlog.gaps import last_skipped
+from bridge.journals.mysql.binlog.events.rows import UnreadableError
+from bridge.journals.mysql.binlog.gaps import last_skipped, overtaken
 from bridge.journals.mysql.binlog.gtid_range import GoneError, end_after
-from bridge.journals.mysql.binlog.numbered_start import (
+from bridge.journals.mysql.binlog.setup.checks import check_log
+from bridge.journals.mysql.binlog.setup.numbered_start import (
     numbering_of,
     request_start,
     require_numbering,
 )
-from bridge.journals.mysql.binlog.originals import BinlogOriginals, logged_originals
-from bridge.journals.mysql.binlog.overtaken import overtaken
-from bridge.journals.mysql.binlog.reader import LogReader, open_log
-from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
-from bridge.journals.mysql.binlog.rows import UnreadableError
-from bridge.journals.mysql.binlog.start import (
+from bridge.journals.mysql.binlog.setup.reset_detector import (
+    end_of_log,
+    note_event,
+    require_same_log,
+)
+from bridge.journals.mysql.binlog.setup.start import (
     STOPPED_AT,
     discard_start,
     require_same_start,
     start_position,
 )
-from bridge.journals.mysql.binlog.withheld import WithheldRows
+from bridge.journals.mysql.binlog.stream.oversized_rows import WithheldRows
+from bridge.journals.mysql.binlog.stream.parked_rows import BinlogOriginals, logged_originals
+from bridge.journals.mysql.binlog.stream.reader import LogReader, open_log
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.gtid_proof import keeps_commit_order
@@ -52,10 +55,10 @@ from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
 from bridge.journals.ports.losses import STATEMENT_KEY
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.log_silence import silence_of
+from bridge.journals.shared.log.numbering import Numbering, require_listed_columns
+from bridge.journals.shared.log.silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.numbering import Numbering, require_listed_columns
-from bridge.journals.shared.witness import Witness, mismatch
+from bridge.journals.shared.restores.witness import Witness, mismatch
 
 __all__ = ["BinlogJournal"]
 

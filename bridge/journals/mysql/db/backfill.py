@@ -7,8 +7,8 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.missing_rows import with_missing
-from bridge.journals.shared.raw_row import SORT_KEY, RawRow, key_of
+from bridge.journals.shared.log.numbering import with_missing
+from bridge.journals.shared.rows.raw import SORT_KEY, RawRow, key_of
 
 __all__ = ["MysqlBackfill"]
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn
 from bridge.journals.mysql.db.table import quoted
-from bridge.journals.shared.column_sql import missing_payload
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.rows.column_sql import missing_payload
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable, reference
 from bridge.layouts.zones import offset_lists
 

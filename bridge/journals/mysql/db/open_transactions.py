@@ -13,7 +13,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 from bridge.logs import get_logger
 
 __all__ = ["TransactionList", "can_list_transactions"]

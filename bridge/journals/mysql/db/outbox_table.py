@@ -36,8 +36,8 @@ from bridge.journals.shared.outbox_table import (
     warn_of_no_receipts,
     whole_row,
 )
-from bridge.journals.shared.raw_row import SIZE, TEXTS, RawRow
-from bridge.journals.shared.row_mapper import distinct_tags
+from bridge.journals.shared.rows.mapper import distinct_tags
+from bridge.journals.shared.rows.raw import SIZE, TEXTS, RawRow
 
 __all__ = ["MysqlOutboxTable"]
 

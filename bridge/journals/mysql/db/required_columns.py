@@ -7,7 +7,7 @@ from bridge.journals.mysql.db.column_sql import MAX_ID_CHARACTERS
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.findings import Finding, warning
-from bridge.journals.shared.required_columns import ColumnTypes, Required, differences
+from bridge.journals.shared.rows.required_columns import ColumnTypes, Required, differences
 from bridge.layouts import Layout, reference
 
 __all__ = ["has_unique_key", "lossy_columns", "merges_ids", "wrong_columns", "wrong_copies"]

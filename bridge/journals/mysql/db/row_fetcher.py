@@ -13,8 +13,9 @@ from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements, l
 from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.outbox_table import RECEIPT_PREFIX
-from bridge.journals.shared.page_builder import Content, take_columns, take_page
-from bridge.journals.shared.raw_row import (
+from bridge.journals.shared.rows.mapper import RowMaker
+from bridge.journals.shared.rows.page_builder import Content, take_columns, take_page
+from bridge.journals.shared.rows.raw import (
     METADATA,
     PERSISTENCE_ID,
     SIZE,
@@ -23,7 +24,6 @@ from bridge.journals.shared.raw_row import (
     RawRow,
     key_of,
 )
-from bridge.journals.shared.row_mapper import RowMaker
 
 __all__ = ["RowFetcher", "decoded", "reading_statements"]
 

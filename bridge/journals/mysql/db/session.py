@@ -17,7 +17,7 @@ from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.outbox_table import RowRefusedError
-from bridge.journals.shared.log_silence import LogSilence
+from bridge.journals.shared.log.silence import LogSilence
 from bridge.redact import redact
 
 __all__ = [

@@ -20,9 +20,9 @@ from bridge.journals.mysql.db.gtid_proof import executed_gtids, missing_gtids
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.interruptions import require_uninterrupted
+from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.trigger.interruptions import require_uninterrupted
 
 __all__ = [
     "MysqlState",

@@ -12,7 +12,7 @@ from bridge.journals.mysql.db.column_sql import (
 )
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.typed_ids import integer_id, uuid_bytes
+from bridge.journals.shared.rows.typed_ids import integer_id, uuid_bytes
 from bridge.layouts import Layout, reference
 
 __all__ = ["INLINE_BYTES", "MysqlStatements", "load"]

@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
-from bridge.journals.shared.row_mapper import RowMaker, RowMapper
+from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
 from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn
 
 __all__ = [

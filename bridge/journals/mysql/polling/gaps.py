@@ -30,10 +30,10 @@ from bridge.journals.mysql.setup.trigger_definitions import REPEATED, UNCOPIED
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
+from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.shared.trigger.duplicate_filter import DuplicateFilter
 
 __all__ = ["MAX_INLINE_GAPS", "MysqlDatabase"]
 

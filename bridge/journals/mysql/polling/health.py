@@ -16,7 +16,7 @@ from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.health import SqlHealth
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.row_mapper import distinct_tags
+from bridge.journals.shared.rows.mapper import distinct_tags
 from bridge.journals.shared.state import CHECKPOINT_KEY
 
 __all__ = ["MysqlHealth"]

@@ -16,8 +16,8 @@ from bridge.journals.mysql.db.session import STAY_OPEN, MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, parse_released
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgeScan, ScanningOutbox
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
 
 __all__ = ["MysqlOutbox", "MysqlPurgedEvents"]
 
@@ -116,7 +116,7 @@ def _runs(events: Iterable[RowKey]) -> Iterator[tuple[str, int, int]]:
 
 
 class MysqlPurgedEvents:
-    """Implements :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
+    """Implements :class:`bridge.journals.shared.trigger.duplicate_filter.PurgedEvents`."""
 
     def __init__(self, session: MysqlSession, statements: MysqlStatements) -> None:
         self._session = session

@@ -24,8 +24,8 @@ from bridge.journals.ports.verify import (
     source_event,
     state_by_id,
 )
-from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, RowContent, row_content
-from bridge.journals.shared.verify_source import (
+from bridge.journals.shared.verify.digests import MAX_TEXT_BYTES, RowContent, row_content
+from bridge.journals.shared.verify.source import (
     SqlSource,
     position_and_origin,
     state_in_backfill,

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bridge.journals.mysql.binlog.checks import log_privileges
+from bridge.journals.mysql.binlog.setup.checks import log_privileges
 from bridge.journals.mysql.db.catalog import columns
 from bridge.journals.mysql.db.column_sql import literal
 from bridge.journals.mysql.db.server import exact_collation

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from bridge.errors import shortened
-from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.binlog.setup.checks import check_log
 from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.durability import log_positions
 from bridge.journals.mysql.db.id_holders import replication_runs
@@ -31,7 +31,7 @@ from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import check_keys
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
-from bridge.journals.shared.required_columns import check_journal
+from bridge.journals.shared.rows.required_columns import check_journal
 
 __all__ = ["check_primary", "inspect", "preconditions", "require_fit"]
 

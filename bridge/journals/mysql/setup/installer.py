@@ -6,9 +6,9 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.journals.mysql.binlog.checks import check_dump, check_retention
-from bridge.journals.mysql.binlog.numbered_start import NumberedStart
-from bridge.journals.mysql.binlog.start import forget, renew_start
+from bridge.journals.mysql.binlog.setup.checks import check_dump, check_retention
+from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
+from bridge.journals.mysql.binlog.setup.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
@@ -29,7 +29,7 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 from bridge.journals.shared.messages import holds_events, missed_rows
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 from bridge.logs import get_logger
 
 __all__ = ["MysqlInstaller"]

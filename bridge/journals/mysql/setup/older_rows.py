@@ -14,7 +14,7 @@ from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, STATE_TABLE, MysqlTable
-from bridge.journals.shared.numbering import digested_columns, require_listed_columns
+from bridge.journals.shared.log.numbering import digested_columns, require_listed_columns
 from bridge.logs import get_logger
 
 __all__ = [

@@ -12,8 +12,8 @@ from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.trigger_definitions import UNCOPIED
 from bridge.journals.mysql.setup.unnumbered_events import KEYED, CopyOptions, all_have_keys, copying
-from bridge.journals.shared.interruptions import interrupted_state
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
+from bridge.journals.shared.trigger.interruptions import interrupted_state
 
 __all__ = ["TriggerChange", "require_own_triggers"]
 

@@ -19,8 +19,8 @@ from bridge.journals.mysql.setup.trigger_definitions import (
     definitions,
 )
 from bridge.journals.ports.findings import Finding, error, warning
-from bridge.journals.shared.interruptions import RESTORE_TRIGGER
-from bridge.journals.shared.repeated_rows import hides_repeats
+from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER
+from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 
 __all__ = ["Installed", "Triggers", "has_uncopied"]
 

@@ -9,7 +9,7 @@ from bridge.journals.mysql.db.catalog import MysqlColumn
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal, tagged_event
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTable, quoted
-from bridge.journals.shared.row_mapper import PROBLEM_PREFIX
+from bridge.journals.shared.rows.mapper import PROBLEM_PREFIX
 from bridge.layouts import Layout
 
 __all__ = [

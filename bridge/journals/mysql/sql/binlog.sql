@@ -146,3 +146,8 @@ SELECT EXISTS (SELECT 1 FROM information_schema.tables
 -- name: trigger_bodies
 SELECT action_statement, event_manipulation FROM information_schema.triggers
 WHERE event_object_schema = %(database)s AND event_object_table = %(table)s
+
+-- name: sum_old_rows
+SELECT COUNT(*), COALESCE(SUM(CRC32(event_key)), 0)
+FROM (SELECT event_key FROM {waiting} AS waiting
+      WHERE COALESCE(age, 0) = 0 OR age <= {floor} LIMIT {limit}) AS old_rows

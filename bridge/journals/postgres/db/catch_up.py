@@ -6,7 +6,7 @@ from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.journals.postgres.db.read_queries import Query
-from bridge.journals.shared.raw_row import RawRow
+from bridge.journals.shared.rows.raw import RawRow
 
 __all__ = ["CatchUpCursor"]
 

@@ -10,8 +10,8 @@ from typing import Any, Final
 from psycopg import Connection
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.journals.shared.raw_row import CONTENT_TYPE, TEXTS, RawRow
-from bridge.journals.shared.row_mapper import RowMaker
+from bridge.journals.shared.rows.mapper import RowMaker
+from bridge.journals.shared.rows.raw import CONTENT_TYPE, TEXTS, RawRow
 
 __all__ = ["VALID_TEXT", "client_codec", "decoding"]
 

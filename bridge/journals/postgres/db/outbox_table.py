@@ -45,7 +45,7 @@ from bridge.journals.shared.outbox_table import (
     warn_of_no_receipts,
     whole_row,
 )
-from bridge.journals.shared.row_mapper import distinct_tags
+from bridge.journals.shared.rows.mapper import distinct_tags
 from bridge.layouts import reference
 
 __all__ = ["PostgresOutboxTable"]

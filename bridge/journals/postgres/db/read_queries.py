@@ -22,8 +22,8 @@ from bridge.journals.postgres.db.table_expressions import (
     stored_source,
     with_parameters,
 )
-from bridge.journals.shared.raw_row import CONTENT_TYPE, RawRow, key_of
-from bridge.journals.shared.row_mapper import RowMaker, RowMapper
+from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
+from bridge.journals.shared.rows.raw import CONTENT_TYPE, RawRow, key_of
 
 __all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition"]
 

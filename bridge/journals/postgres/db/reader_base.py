@@ -21,7 +21,7 @@ from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.restores.witness import Witness
 
 __all__ = ["PostgresReader"]
 

@@ -11,8 +11,8 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
-from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.raw_row import SIZE, TEXTS, RawRow, key_of
+from bridge.journals.shared.rows.page_builder import Content, take_page
+from bridge.journals.shared.rows.raw import SIZE, TEXTS, RawRow, key_of
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 

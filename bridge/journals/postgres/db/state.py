@@ -24,8 +24,8 @@ from bridge.journals.postgres.db.wal_functions import (
     require_wal_functions,
     usable_timeline,
 )
+from bridge.journals.shared.restores.witness import NO_TIMELINE, mismatch
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.witness import NO_TIMELINE, mismatch
 
 __all__ = ["PostgresState"]
 

@@ -1,6 +1,6 @@
 """SQL table expressions that give a journal or outbox bridge's column names; each needs an alias.
 
-Besides the columns of `bridge.journals.shared.column_sql`, they have:
+Besides the columns of `bridge.journals.shared.rows.column_sql`, they have:
 
 - `stored_id`, `stored_nr`: the key as stored, which an index can find. `persistence_id` holds a
   stand-in where the key is unusable, and `sequence_nr` 0 in place of NULL.
@@ -19,7 +19,7 @@ from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX
 from bridge.journals.postgres.db.encoding import VALID_TEXT
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
-from bridge.journals.shared.column_sql import ColumnSql
+from bridge.journals.shared.rows.column_sql import ColumnSql
 from bridge.layouts import Layout, reference
 from bridge.layouts.references import SCHEMA, TABLE
 

@@ -23,7 +23,7 @@ from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.probe import RowProbe
 from bridge.journals.postgres.polling.reader_base import PollingReader
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
+from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, SentinelEvent
 
 __all__ = ["PostgresGaps"]
 

@@ -34,11 +34,11 @@ from bridge.journals.postgres.polling.reader_base import PollingReader
 from bridge.journals.postgres.polling.repeats import RepeatedRows
 from bridge.journals.postgres.polling.windows import WindowReader
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
-from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.log.numbering import other_start, warn_of_older_rows
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.numbering import other_start, warn_of_older_rows
-from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.restores.witness import REANCHOR
+from bridge.journals.shared.trigger.duplicate_filter import DuplicateFilter
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 

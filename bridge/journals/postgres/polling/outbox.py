@@ -18,8 +18,8 @@ from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id, with_parameters
-from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgeScan, ScanningOutbox
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
 
 __all__ = ["PostgresOutbox", "PostgresPurgedEvents"]
 
@@ -127,7 +127,7 @@ def _named(name: str, key: _SortKey) -> dict[str, str | int]:
 
 
 class PostgresPurgedEvents:
-    """Implements :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
+    """Implements :class:`bridge.journals.shared.trigger.duplicate_filter.PurgedEvents`."""
 
     def __init__(self, conn: Connection[TupleRow], schema: str) -> None:
         self._conn = conn

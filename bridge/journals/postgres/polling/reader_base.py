@@ -13,7 +13,7 @@ from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.wal_functions import require_wal_functions
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.witness import NO_TIMELINE
+from bridge.journals.shared.restores.witness import NO_TIMELINE
 from bridge.logs import get_logger
 
 __all__ = ["PollingReader"]

@@ -39,8 +39,8 @@ from bridge.journals.postgres.db.table_expressions import (
     stored_source,
 )
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
-from bridge.journals.shared.verify_source import (
+from bridge.journals.shared.verify.digests import MAX_TEXT_BYTES, row_content
+from bridge.journals.shared.verify.source import (
     SqlSource,
     position_and_origin,
     texts_of,

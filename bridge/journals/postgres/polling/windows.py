@@ -19,7 +19,7 @@ from bridge.journals.postgres.db.catch_up import CatchUpCursor
 from bridge.journals.postgres.db.encoding import client_codec
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import fetch_all, take_rows
-from bridge.journals.shared.raw_row import SORT_KEY, RawRow
+from bridge.journals.shared.rows.raw import SORT_KEY, RawRow
 
 __all__ = ["WindowPage", "WindowReader"]
 

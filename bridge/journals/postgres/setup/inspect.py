@@ -37,7 +37,7 @@ from bridge.journals.postgres.setup.preconditions import (
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.setup.trials import check_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
-from bridge.journals.postgres.wal.checks import check_log
+from bridge.journals.postgres.wal.setup.checks import check_log
 
 __all__ = ["inspect"]
 

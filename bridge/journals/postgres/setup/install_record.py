@@ -18,7 +18,7 @@ from bridge.journals.postgres.setup.trigger_level import (
     check_sees_rows_first,
     installed_level,
 )
-from bridge.journals.shared.repeated_rows import hides_repeats
+from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 from bridge.layouts.zones import offset_lists
 

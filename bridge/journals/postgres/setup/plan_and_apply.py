@@ -36,9 +36,9 @@ from bridge.journals.postgres.setup.required_columns import has_formatted_header
 from bridge.journals.postgres.setup.trials import check_trigger_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
-from bridge.journals.shared.interruptions import repair_record
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events, missed_rows
+from bridge.journals.shared.trigger.interruptions import repair_record
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
 

@@ -10,8 +10,8 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.checks import check_foreign_triggers
 from bridge.journals.postgres.setup.required_columns import wrong_columns
 from bridge.journals.postgres.setup.trigger_level import check_sees_all_rows, check_sees_rows_first
-from bridge.journals.postgres.wal.member_watch import check_members
-from bridge.journals.shared.required_columns import check_journal
+from bridge.journals.postgres.wal.publication.member_watch import check_members
+from bridge.journals.shared.rows.required_columns import check_journal
 
 __all__ = ["is_too_old", "server_preconditions", "table_preconditions"]
 

@@ -15,7 +15,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.timelines import REPLICATION_HINT
 from bridge.journals.postgres.db.wal_functions import check_wal_functions
 from bridge.journals.postgres.setup.trials import check_durability, check_grants, check_needs
-from bridge.journals.postgres.wal.checks import check_replication
+from bridge.journals.postgres.wal.setup.checks import check_replication
 
 __all__ = ["check_relay_role"]
 

@@ -18,8 +18,8 @@ from bridge.journals.postgres.setup.bypassed_rows import (
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.triggers import NO_CTID, UNCOPIED, TableTraits, WaitingRows
-from bridge.journals.shared.numbering import digested_columns
-from bridge.journals.shared.repeated_rows import UNCHECKED_KEY
+from bridge.journals.shared.log.numbering import digested_columns
+from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY
 from bridge.layouts import Layout
 
 __all__ = [

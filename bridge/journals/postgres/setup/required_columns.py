@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from bridge.journals.postgres.db.catalog import PostgresColumn
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.shared.required_columns import ColumnTypes, Required, differences
+from bridge.journals.shared.rows.required_columns import ColumnTypes, Required, differences
 from bridge.layouts import Layout
 
 __all__ = ["has_formatted_headers", "wrong_columns", "wrong_read_columns"]

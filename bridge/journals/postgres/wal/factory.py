@@ -3,9 +3,9 @@
 from bridge.journals.postgres.db.outbox_table import PostgresOutboxTable
 from bridge.journals.postgres.polling.factory import table_of
 from bridge.journals.postgres.wal.health import PostgresWalHealth
-from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.postgres.wal.journal import WalJournal
-from bridge.journals.postgres.wal.retention import WalRetention
+from bridge.journals.postgres.wal.retention.advancing import WalRetention
+from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.postgres.wal.verify import open_wal_source
 from bridge.journals.shared.factories import SqlFactories
 

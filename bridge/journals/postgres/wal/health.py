@@ -7,15 +7,15 @@ from bridge.core.model.positions import Position, WalPosition
 from bridge.drivers.renewable_url import current_url
 from bridge.journals.ports.health import Lag, RetainedLog, StandbySlot
 from bridge.journals.postgres.polling.health import PostgresHealth
-from bridge.journals.postgres.wal.backlog import pending_rows
-from bridge.journals.postgres.wal.publication_watch import tables_of
-from bridge.journals.postgres.wal.slot import damage, remedy, require_slot, slot_status
-from bridge.journals.postgres.wal.standby_copies import (
+from bridge.journals.postgres.wal.publication.table_watch import tables_of
+from bridge.journals.postgres.wal.retention.standby_copies import (
     copies_on_hosts,
     followers_of,
     host_urls,
     verdicts,
 )
+from bridge.journals.postgres.wal.slot import damage, remedy, require_slot, slot_status
+from bridge.journals.postgres.wal.stream.backlog import pending_rows
 
 __all__ = ["PostgresWalHealth"]
 

@@ -30,16 +30,13 @@ from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
-from bridge.journals.postgres.wal.decoding import Decoder, WalRow
-from bridge.journals.postgres.wal.kept_slot import OVERTAKEN_KEY
-from bridge.journals.postgres.wal.member_watch import MemberWatch
-from bridge.journals.postgres.wal.originals import WalOriginals, logged_originals
-from bridge.journals.postgres.wal.publication_watch import TableWatch
-from bridge.journals.postgres.wal.reader import WalReader
-from bridge.journals.postgres.wal.retention import KEPT_BYTES
-from bridge.journals.postgres.wal.rows import UnfitRowsError, WalRowConverter
-from bridge.journals.postgres.wal.schema_names import SchemaNames
-from bridge.journals.postgres.wal.senders import copy_prefix, end_readers
+from bridge.journals.postgres.wal.publication.member_watch import MemberWatch
+from bridge.journals.postgres.wal.publication.table_watch import TableWatch
+from bridge.journals.postgres.wal.publication.unlisted_tables import for_backfill, unlisted_rows
+from bridge.journals.postgres.wal.retention.advancing import KEPT_BYTES
+from bridge.journals.postgres.wal.retention.senders import copy_prefix, end_readers
+from bridge.journals.postgres.wal.retention.slot_copy import SlotCopy
+from bridge.journals.postgres.wal.setup.slot_creation import OVERTAKEN_KEY, create_slot
 from bridge.journals.postgres.wal.slot import (
     PUBLICATION_KEY,
     Slot,
@@ -53,17 +50,23 @@ from bridge.journals.postgres.wal.slot import (
     require_undamaged,
     slot_status,
 )
-from bridge.journals.postgres.wal.slot_copy import SlotCopy
-from bridge.journals.postgres.wal.slot_creation import create_slot
-from bridge.journals.postgres.wal.stream import WalStream
-from bridge.journals.postgres.wal.unfit_tables import rows_of_members
-from bridge.journals.postgres.wal.unlisted_tables import for_backfill, unlisted_rows
+from bridge.journals.postgres.wal.stream.connection import WalStream
+from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
+from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.stream.parked_rows import WalOriginals, logged_originals
+from bridge.journals.postgres.wal.stream.reader import WalReader
+from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
+from bridge.journals.postgres.wal.stream.unfit_tables import rows_of_members
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.log_silence import silence_of
+from bridge.journals.shared.log.numbering import (
+    Numbering,
+    require_listed_columns,
+    warn_of_older_rows,
+    with_missing,
+)
+from bridge.journals.shared.log.silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.missing_rows import with_missing
-from bridge.journals.shared.numbering import Numbering, require_listed_columns, warn_of_older_rows
-from bridge.journals.shared.witness import mismatch
+from bridge.journals.shared.restores.witness import mismatch
 
 __all__ = ["WalJournal"]
 

@@ -20,8 +20,8 @@ from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, row_age, stored_source
-from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
-from bridge.journals.shared.witness import IF_LOG_GAP
+from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.shared.restores.witness import IF_LOG_GAP
 from bridge.layouts import BRIDGE_COLUMNS
 from bridge.layouts.references import SCHEMA, TABLE
 

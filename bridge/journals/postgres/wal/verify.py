@@ -15,7 +15,6 @@ from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import row_age, stored_source
 from bridge.journals.postgres.polling.verify import PostgresSource
-from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.slot import (
     numbering_of,
     reader_of,
@@ -23,9 +22,10 @@ from bridge.journals.postgres.wal.slot import (
     require_undamaged,
     slot_status,
 )
-from bridge.journals.shared.aged_rows import aged_event
-from bridge.journals.shared.verify_digests import row_content
-from bridge.journals.shared.verify_source import position_and_origin
+from bridge.journals.postgres.wal.stream.backlog import pending_rows
+from bridge.journals.shared.log.old_rows import aged_event
+from bridge.journals.shared.verify.digests import row_content
+from bridge.journals.shared.verify.source import position_and_origin
 
 __all__ = ["PostgresWalSource", "open_wal_source"]
 

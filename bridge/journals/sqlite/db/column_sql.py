@@ -3,8 +3,8 @@
 import json
 
 from bridge.core.model.limits import STAND_IN_PREFIX
-from bridge.journals.shared.column_sql import ColumnSql
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.rows.column_sql import ColumnSql
 from bridge.layouts import Layout
 
 __all__ = ["expressions", "literal", "quoted"]

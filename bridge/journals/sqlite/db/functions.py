@@ -5,7 +5,7 @@ them.
 import sqlite3
 
 from bridge.core.model.limits import STAND_IN_PREFIX, stand_in_id
-from bridge.journals.shared.row_mapper import usable_id
+from bridge.journals.shared.rows.mapper import usable_id
 
 __all__ = ["add_functions"]
 

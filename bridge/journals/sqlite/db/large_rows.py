@@ -10,8 +10,8 @@ from functools import cache
 from typing import Any, NamedTuple
 
 from bridge.core.model.limits import EventLimits
-from bridge.journals.shared.page_builder import Content
-from bridge.journals.shared.raw_row import (
+from bridge.journals.shared.rows.page_builder import Content
+from bridge.journals.shared.rows.raw import (
     PERSISTENCE_ID,
     SEQUENCE_NR,
     SORT_KEY,

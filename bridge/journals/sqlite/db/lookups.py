@@ -2,7 +2,7 @@
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.positions import SortKey
-from bridge.journals.shared.typed_ids import integer_id, uuid_bytes
+from bridge.journals.shared.rows.typed_ids import integer_id, uuid_bytes
 from bridge.journals.sqlite.db.table import SqliteTable
 
 __all__ = ["entity_lookup", "sort_key_params"]

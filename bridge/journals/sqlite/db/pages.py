@@ -15,9 +15,9 @@ from operator import itemgetter
 from bridge.core.model.positions import BackfillPosition, SequencePosition
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.page_builder import FetchContent, take_page
-from bridge.journals.shared.raw_row import SORT_KEY, RawRow, key_of
-from bridge.journals.shared.row_mapper import RowMaker
+from bridge.journals.shared.rows.mapper import RowMaker
+from bridge.journals.shared.rows.page_builder import FetchContent, take_page
+from bridge.journals.shared.rows.raw import SORT_KEY, RawRow, key_of
 from bridge.journals.sqlite.db.large_rows import LargeRows, small_values_only
 from bridge.journals.sqlite.db.lookups import entity_lookup, sort_key_params
 from bridge.journals.sqlite.db.table import SqliteTable

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.required_columns import differences
+from bridge.journals.shared.rows.required_columns import differences
 from bridge.journals.sqlite.db.table import SqliteTable, quoted
 from bridge.layouts import BRIDGE_COLUMNS
 

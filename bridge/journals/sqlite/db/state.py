@@ -12,10 +12,10 @@ from typing import Any
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import Position, SequencePosition
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.interruptions import require_uninterrupted
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.trigger.interruptions import require_uninterrupted
 from bridge.journals.sqlite.db.connection import immediate
 
 __all__ = ["SqliteState", "read_state", "write_state"]

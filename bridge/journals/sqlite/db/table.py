@@ -6,7 +6,7 @@ from functools import cached_property
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.row_mapper import RowMaker, RowMapper
+from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
 from bridge.journals.sqlite.db.column_sql import expressions, quoted
 from bridge.layouts import LAYOUTS, Layout
 

@@ -10,7 +10,7 @@ from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.health import SqlHealth
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.row_mapper import distinct_tags
+from bridge.journals.shared.rows.mapper import distinct_tags
 from bridge.journals.shared.state import CHECKPOINT_KEY
 from bridge.journals.sqlite.db.connection import connect, database_errors
 from bridge.journals.sqlite.db.lookups import sort_key_params

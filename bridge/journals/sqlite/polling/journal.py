@@ -17,9 +17,9 @@ from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.id_reuse import SENTINEL_KEY, IdReuseDetector, SentinelEvent
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import REANCHOR, Witness
+from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, IdReuseDetector, SentinelEvent
+from bridge.journals.shared.restores.witness import REANCHOR, Witness
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,

@@ -12,9 +12,9 @@ from typing import Any
 from bridge.core.model.rows import RowKey
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import ParkedRange
-from bridge.journals.shared.checkpoints import PURGE_ROWS, SqlOutbox
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.trigger.purge import PURGE_ROWS, SqlOutbox
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,

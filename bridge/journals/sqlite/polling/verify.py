@@ -18,8 +18,8 @@ from bridge.core.model.rows import persistence_id_bytes
 from bridge.errors import SetupError
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, payload_digest, row_content
-from bridge.journals.shared.verify_source import (
+from bridge.journals.shared.verify.digests import MAX_TEXT_BYTES, payload_digest, row_content
+from bridge.journals.shared.verify.source import (
     SqlSource,
     position_and_origin,
     state_in_backfill,

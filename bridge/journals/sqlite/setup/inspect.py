@@ -8,7 +8,7 @@ from bridge.errors import shortened
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.required_columns import check_journal
+from bridge.journals.shared.rows.required_columns import check_journal
 from bridge.journals.sqlite.db.required_columns import (
     has_unique_key,
     is_autoincrement,

@@ -12,7 +12,7 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
 from bridge.journals.sqlite.db.connection import connect, database_errors, immediate
 from bridge.journals.sqlite.db.required_columns import (

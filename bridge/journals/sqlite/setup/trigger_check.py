@@ -5,9 +5,9 @@ import sqlite3
 from collections.abc import Iterator
 
 from bridge.journals.ports.findings import Finding, error, warning
-from bridge.journals.shared.interruptions import RESTORE_TRIGGER, interrupted_state
-from bridge.journals.shared.repeated_rows import hides_repeats
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.restores.witness import new_token
+from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER, interrupted_state
+from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 from bridge.journals.sqlite.db.required_columns import table_exists, without_rowid
 from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import INSERT_TRIGGER, OUTBOX, SqliteTable

@@ -6,8 +6,9 @@ from dataclasses import replace
 import pytest
 
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog import compression, transactions
+from bridge.journals.mysql.binlog.events import compression
 from bridge.journals.mysql.binlog.health import BinlogHealth
+from bridge.journals.mysql.binlog.stream import transactions
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.factories import SqlTarget

@@ -13,7 +13,7 @@ from bridge.core.model.gtids import Gtid, SourceGtid
 from bridge.core.model.positions import BinlogPosition
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.mysql.binlog.gtid_range import end_now
-from bridge.journals.mysql.binlog.reader import open_log
+from bridge.journals.mysql.binlog.stream.reader import open_log
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.ports.journal import PageLimits
 from tests.contracts.journal_subject import WIDE, Key, Reading, keys

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog import start
+from bridge.journals.mysql.binlog.setup import start
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.layouts import LAYOUTS

@@ -7,8 +7,8 @@ import pytest
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow
-from bridge.journals.mysql.binlog import rows as decoding
-from bridge.journals.mysql.binlog.evaluation import RowEvaluator
+from bridge.journals.mysql.binlog.events import rows as decoding
+from bridge.journals.mysql.binlog.stream.conversion import RowEvaluator
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.layouts import LAYOUTS, FixedTags, Layout, TagColumn
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading

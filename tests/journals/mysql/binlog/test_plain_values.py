@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from bridge.core.model.rows import JournalRow
-from bridge.journals.mysql.binlog import rows as decoding
-from bridge.journals.mysql.binlog.plain_values import plain_fields, plain_values
-from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
+from bridge.journals.mysql.binlog.events import rows as decoding
+from bridge.journals.mysql.binlog.events.plain_values import plain_fields, plain_values
+from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.ports.journal import PageLimits
 from tests.contracts.journal_subject import WIDE, Reading
 from tests.journals.mysql.subject import ACTOR_TS_LOG, BRIDGE_LOG, MysqlSubject

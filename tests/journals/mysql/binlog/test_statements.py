@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.journals.mysql.binlog.statements import (
+from bridge.journals.mysql.binlog.stream.statements import (
     CUT_OFF,
     plain_target,
     renamed_columns,

@@ -11,8 +11,8 @@ import pytest
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
-from bridge.journals.postgres.wal.pgoutput import status_update
-from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.postgres.wal.stream.connection import WalStream
+from bridge.journals.postgres.wal.stream.pgoutput import status_update
 from tests.integration.standby import primary_server, standby_of
 from tests.services import PostgresServer
 from tests.services.postgres import find_postgres_binaries

@@ -9,7 +9,7 @@ import pytest
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.connection import connect, is_pooled, own_session
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.installer import WalInstaller
+from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.postgres import test_contract as direct

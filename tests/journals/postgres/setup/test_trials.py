@@ -14,7 +14,7 @@ from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.setup.trials import needs_of
-from bridge.journals.postgres.wal.installer import WalInstaller
+from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME
 from tests.contracts.journal_unnumbered import UNNUMBERED

@@ -18,10 +18,10 @@ from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
-from bridge.journals.postgres.wal import slot_creation as creation
-from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.postgres.wal.journal import WalJournal
-from bridge.journals.postgres.wal.retention import WalRetention
+from bridge.journals.postgres.wal.retention.advancing import WalRetention
+from bridge.journals.postgres.wal.setup import slot_creation as creation
+from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject

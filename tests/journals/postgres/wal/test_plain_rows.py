@@ -11,8 +11,8 @@ from bridge.core.model.numbering import with_numbers
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.rows import WalRowConverter
-from bridge.journals.shared.plain_rows import PlainRows
+from bridge.journals.postgres.wal.stream.conversion import WalRowConverter
+from bridge.journals.shared.rows.plain import PlainRows
 from bridge.layouts import FixedTags, Layout, TagColumn
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject

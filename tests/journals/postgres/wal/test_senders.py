@@ -7,9 +7,9 @@ import pytest
 
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.postgres.wal import slot_copy
-from bridge.journals.postgres.wal.senders import FlushLimit
-from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.postgres.wal.retention import slot_copy
+from bridge.journals.postgres.wal.retention.senders import FlushLimit
+from bridge.journals.postgres.wal.stream.connection import WalStream
 from tests.contracts.journal_subject import keys
 from tests.journals.postgres.wal.test_journal import TABLE, Shop, caught_up
 from tests.waiting import wait_until

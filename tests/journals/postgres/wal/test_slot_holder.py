@@ -6,9 +6,12 @@ import psycopg
 import pytest
 
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.postgres.wal.retention import WalRetention
-from bridge.journals.postgres.wal.standby_copies import followers_of
-from bridge.journals.postgres.wal.standby_wait import StandbyWait, log_running_transactions
+from bridge.journals.postgres.wal.retention.advancing import WalRetention
+from bridge.journals.postgres.wal.retention.standby_copies import followers_of
+from bridge.journals.postgres.wal.retention.standby_wait import (
+    StandbyWait,
+    log_running_transactions,
+)
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, keys
 from tests.integration.standby import primary_server, standby_of
@@ -134,7 +137,7 @@ def test_running_transactions_are_logged_without_waiting_for_them(database_url):
 @pytest.mark.stores
 @pytest.mark.parametrize("hurries", [True, pytest.param(False, marks=pytest.mark.slow)])
 def test_rows_deleted_before_they_were_read_survive_a_promotion_on_version_17(monkeypatch, hurries):
-    monkeypatch.setattr("bridge.journals.postgres.wal.retention._URGENT_KEPT_S", 0)
+    monkeypatch.setattr("bridge.journals.postgres.wal.retention.advancing._URGENT_KEPT_S", 0)
     monkeypatch.setenv("BRIDGE_TEST_POSTGRES_VERSION", "17")
     with primary_server() as primary, closing(Shop(primary.create_database(), TABLE)) as shop:
         [[name]] = shop.slots()
@@ -181,7 +184,7 @@ def test_rows_deleted_before_they_were_read_survive_a_promotion_on_version_17(mo
 @pytest.mark.stores
 def test_a_new_standby_is_assumed_to_wait_even_without_pg_monitor(monkeypatch):
     monkeypatch.setenv("BRIDGE_TEST_POSTGRES_VERSION", "17")
-    new_s = "bridge.journals.postgres.wal.standby_wait._NEW_S"
+    new_s = "bridge.journals.postgres.wal.retention.standby_wait._NEW_S"
     with primary_server() as primary, closing(Shop(primary.create_database(), TABLE)) as shop:
         [[slot]], wait = shop.slots(), StandbyWait()
         shop.run("SELECT pg_create_physical_replication_slot('standby')")

@@ -6,7 +6,12 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict
 
 from bridge.errors import UnavailableError
-from bridge.journals.postgres.wal.standby_copies import Copy, Follower, host_urls, verdicts
+from bridge.journals.postgres.wal.retention.standby_copies import (
+    Copy,
+    Follower,
+    host_urls,
+    verdicts,
+)
 
 _FOLLOWER = Follower("two", "two", is_connected=True, catalog_xmin=700, lacks_copy=False)
 _SYNCED = Copy(

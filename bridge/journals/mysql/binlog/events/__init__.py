@@ -1,0 +1,1 @@
+"""Decode the binary format of binlog events and their values."""

@@ -1,0 +1,182 @@
+"""The start position of a journal whose relay numbers the events, and the numbers of its backfill.
+
+The log may hold the only copy of an event. So `bridge init` replaces a start only after a reader
+has asked for that, and then keeps as much of the log as the server still has. A row that is in the
+log after the start is left out of the backfill. So the backfill has the rows of unreadable entries.
+"""
+
+from itertools import count, islice
+
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BinlogPosition
+from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.gaps import Gap, SkippedEntries, record_gap
+from bridge.journals.mysql.binlog.gtid_range import oldest_retained
+from bridge.journals.mysql.binlog.setup.reset_detector import NOTED_EVENT
+from bridge.journals.mysql.binlog.setup.start import (
+    ABANDONED,
+    BEGAN,
+    BLOCK_ROWS,
+    PURGED,
+    RESET,
+    STOPPED_AT,
+    add_keys,
+    discard_start,
+    forget_keys,
+    forget_reset_log,
+    is_available,
+    open_snapshot,
+    start_position,
+)
+from bridge.journals.mysql.binlog.stream.reader import pending_keys
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import read_state, write_state
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
+from bridge.journals.ports.outbox_table import MARKS_KEY
+from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering, digested_columns
+from bridge.journals.shared.log.old_rows import (
+    MAX_SUMMED_ROWS,
+    OLD_ROWS_KEY,
+    BackfillChoice,
+    OldRows,
+    plan_listing,
+)
+from bridge.journals.shared.poller_note import parse_note, sent_up_to
+from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
+
+__all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering"]
+
+_REQUESTED = "binlog_start_requested"
+"""Key of the reason why the start position or its numbers must not serve a new cursor."""
+
+
+def numbering_of(session: MysqlSession, reader: tuple[str, str]) -> Numbering | None:
+    """Return the numbers at the start position; None if there is none."""
+    found = read_state(session, *reader).get(NUMBERING_KEY)
+    return None if found is None else Numbering.parse(found)
+
+
+def request_start(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
+    """Make the next `bridge init` set a new start position, with higher numbers."""
+    write_state(session, reader, {_REQUESTED: why})
+
+
+def require_numbering(session: MysqlSession, reader: tuple[str, str], known: Numbering) -> None:
+    """Raise `OperatorError` unless `bridge_before` still lists the backfill of `known`."""
+    why = read_state(session, *reader).get(_REQUESTED)
+    if why is None and numbering_of(session, reader) != known:
+        why = "it was replaced during the backfill"
+    if why is not None:
+        raise OperatorError(
+            f"journal {reader[1]}: its start position in the binary log cannot be used: {why}",
+            f"run `bridge init`, which sets a new start position; {REANCHOR}. {IF_LOG_GAP}",
+            code="log-lost",
+        )
+
+
+class NumberedStart:
+    """The part of `bridge init` that sets the start position."""
+
+    def __init__(
+        self, session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
+    ) -> None:
+        self._session = session
+        self._url = url
+        self._table = table
+        self._sql = sql
+        self._reader = app, journal = table.reader or ("", "")
+        self._named = {"app": app, "journal": journal}
+
+    def renew(self, start: str) -> None:
+        """Set the start position, unless there is one that no reader has found unusable.
+
+        If this is interrupted, no new cursor starts until it is run again.
+        """
+        session, reader = self._session, self._reader
+        if forget_reset_log(session, reader, self._table.table):
+            discard_start(session, reader, RESET)
+        state = read_state(session, *reader)
+        if {BEGAN, NUMBERING_KEY} <= state.keys() and not {_REQUESTED, ABANDONED} & state.keys():
+            return
+        request_start(session, reader, "`bridge init` has not finished")
+        forget_keys(session, reader)
+        was_reset = state.get(ABANDONED) == RESET
+        retained = None if was_reset else self._retained()
+        with open_snapshot(session, self._url) as (snapshot, seen, until):
+            listing = self._plan_listing(snapshot, start)
+            numbering = self._number_rows(snapshot, start, listing)
+        began = seen if retained is None else retained
+        skipped = SkippedEntries(until)
+        self._remove_logged(began, until, skipped)
+        with session.transaction():
+            if was_reset:
+                record_gap(session, reader, Gap(RESET, None))
+            elif BEGAN in state and GtidState.parse(state[BEGAN]) != began:
+                record_gap(session, reader, Gap(PURGED, retained))
+            skipped.store(session, self._table)
+            write_state(session, reader, {BEGAN: str(began), NUMBERING_KEY: numbering.text})
+            write_state(session, reader, {OLD_ROWS_KEY: listing.old.text})
+            for key in (_REQUESTED, ABANDONED, STOPPED_AT, NOTED_EVENT):
+                session.rows(load("state", "forget"), {**self._named, "key": key})
+
+    def _retained(self) -> GtidState | None:
+        """Return the earlier start, or else the oldest position after it that the log has."""
+        began = start_position(self._session, self._reader)
+        if began is None or numbering_of(self._session, self._reader) is None:
+            return None
+        for since in (began, oldest_retained(self._session)):
+            if since.covers(began) and is_available(self._session, self._url, self._table, since):
+                return since
+        return None
+
+    def _plan_listing(self, snapshot: MysqlSession, start: str) -> BackfillChoice:
+        def highest() -> int | None:
+            found = snapshot.value(self._sql.get("binlog", "floor"))
+            return None if found is None else int(found)
+
+        def summed(floor: int) -> tuple[int, int]:
+            bounds = {"floor": str(floor), "limit": str(MAX_SUMMED_ROWS)}
+            [(rows, total)] = snapshot.rows(self._sql.get("binlog", "sum_old_rows", **bounds))
+            return int(rows), int(total)
+
+        earlier = numbering_of(self._session, self._reader)
+        recorded = OldRows.parse(read_state(self._session, *self._reader).get(OLD_ROWS_KEY))
+        return plan_listing(start, earlier, recorded, highest, summed)
+
+    def _number_rows(
+        self, snapshot: MysqlSession, start: str, listing: BackfillChoice
+    ) -> Numbering:
+        """Number the backfill. With ``start: now``, it is what may be newer than the first init."""
+        session, sql = self._session, self._sql
+        earlier = numbering_of(session, self._reader)
+        last = max(int(session.value(load("binlog", "clock_us"))), earlier.last if earlier else 0)
+        if listing.is_empty:
+            return Numbering(start, last, listing.floor)
+        wanted = "TRUE" if listing.above is None else f"NULLIF(age, 0) > {listing.above}"
+        warn_of_unknown_order(snapshot, self._table, sql, wanted)
+        statement = self._listing_statement(listing, wanted)
+        listed_by = None
+        for block in snapshot.blocks(statement, BLOCK_ROWS):
+            keys = [(key, number) for (key,), number in zip(block, count(last + 1), strict=False)]
+            add_keys(session, self._reader, keys)
+            last += len(keys)
+            listed_by = digested_columns(self._table.layout)
+        return Numbering(start, last, listing.floor, listed_by)
+
+    def _listing_statement(self, listing: BackfillChoice, wanted: str) -> str:
+        """Return the query for the `wanted` rows, with the marked ones that are no poller's."""
+        note = parse_note(read_state(self._session, *self._reader).get(MARKS_KEY))
+        above, sql = listing.marked_above(sent_up_to(note, self._table.layout)), self._sql
+        if above is None:
+            return sql.get("install", "keys_in_order", wanted=wanted)
+        wanted = f"{wanted} AND (NOT is_sent OR age > {above:d})"
+        return sql.get("install", "keys_in_order", wanted=wanted, waiting=sql.fill("{sent_or_not}"))
+
+    def _remove_logged(self, since: GtidState, until: GtidState, skipped: SkippedEntries) -> None:
+        """Take the rows that were inserted between two positions out of the backfill."""
+        session, position = self._session, BinlogPosition(since)
+        keys = pending_keys(session, self._url, self._table, position, until, skipped)
+        while block := list(islice(keys, BLOCK_ROWS)):
+            session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})

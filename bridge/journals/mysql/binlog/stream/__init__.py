@@ -1,0 +1,1 @@
+"""Read committed transactions from the binary log, and convert their rows to events."""

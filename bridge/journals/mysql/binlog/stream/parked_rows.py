@@ -1,0 +1,172 @@
+"""Keep whole rows for the copies of parked events, and make events of them again.
+
+A copy goes through the same evaluator as a row of the log, so a replay obeys the present `columns`.
+Columns whose type or character set cannot be decoded are left out; no layout can read them. Each
+query has its own session: the reader may be prefetching.
+"""
+
+import zlib
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from io import BytesIO
+from typing import Any
+
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow, Original, original_of
+from bridge.journals.mysql.binlog.events.rows import RowImage, RowValues, absent_column
+from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
+from bridge.journals.mysql.binlog.events.values import Value, skipper, value_reader
+from bridge.journals.mysql.binlog.stream.conversion import CommittedRow, RowEvaluator
+from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
+from bridge.journals.mysql.db.column_sql import RowExpressions
+from bridge.journals.mysql.db.row_fetcher import reading_statements
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.shared.log.parked_rows import (
+    BACKFILL_BYTES,
+    as_bytes,
+    as_string,
+    event_ids,
+    remapped,
+    unfit,
+)
+
+__all__ = ["BinlogOriginals", "logged_originals"]
+
+_FORMAT = "mysql-1"
+"""The version of an `Original`. A copy with another one is replayed as it was mapped."""
+
+_BLOCK_ROWS = 100
+
+_Pair = tuple[LoggedColumn, Value]
+
+
+def logged_originals(
+    found: Sequence[CommittedRow], events: Sequence[JournalRow]
+) -> Mapping[int, Original]:
+    """Return the originals of some numbered events of a page, whose rows are `found`."""
+    images: dict[object, RowImage | None] = {row.place: row.logged.image for row in found}
+    return {
+        one.sequence_nr: _encoded(list(_decoded_image(image)))
+        for one in events
+        if (image := images[one.place[:2]]) is not None
+    }
+
+
+class BinlogOriginals:
+    """The queries for the originals of one journal; any thread may use it."""
+
+    def __init__(self, url: str, table: MysqlTable, limits: PageLimits) -> None:
+        self._url = url
+        self._table = table
+        self._limits = limits
+
+    def of_backfill(self, events: Sequence[JournalRow]) -> Mapping[int, Original]:
+        """Return the originals of those events of the backfill whose rows are still there."""
+        originals, room = {}, BACKFILL_BYTES
+        with self._connect() as session:
+            session.rows("SET SESSION time_zone = '+00:00'")  # the log has a TIMESTAMP in UTC
+            found = columns(session, self._table.table)
+            described = [_described(name, column) for name, column in found.items()]
+            row = RowExpressions(self._table.layout, found, "raw", copied=False)
+            ids = ", ".join(
+                f"x'{one.encode().hex()}'" for one in event_ids(self._table.layout, events)
+            )
+            statement = reading_statements(session, self._table).get(
+                "parked_rows",
+                "listed_rows",
+                selected=", ".join(map(_selected, described)),
+                key=row.listed_key,
+                wanted=f"CAST({row.event_id} AS BINARY) IN ({ids})" if ids else "TRUE",
+                numbers=", ".join(str(one.sequence_nr) for one in events),
+            )
+            for block in session.blocks(statement, _BLOCK_ROWS):
+                for number, *values in block:
+                    if (room := room - _size(values)) >= 0:
+                        originals[number] = _encoded(list(zip(described, values, strict=True)))
+        return originals
+
+    def remap(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
+        """Return an event for each copy, by the present `columns` if the copy has its original."""
+        rows = [_decoded(original_of(copy)) for copy in copies]
+        if not any(rows):
+            return copies
+        with self._connect() as session:
+            evaluator = RowEvaluator(session, self._table, self._limits)
+            now = columns(session, self._table.table)
+            for row in rows:
+                if row and all(column.name in now for column, _ in row):  # none was renamed
+                    row[:0] = [(absent_column(name), None) for name in self._table.layout.addable]
+            pairs = zip(copies, rows, strict=True)
+            return [self._event(evaluator, copy, row) if row else copy for copy, row in pairs]
+
+    def _event(self, evaluator: RowEvaluator, copy: JournalRow, row: Sequence[_Pair]) -> JournalRow:
+        by_name = {pair[0].name.lower(): pair for pair in row}
+        names = dict.fromkeys(name.lower() for name in self._table.layout.names)
+        if lacking := [name for name in names if name not in by_name]:
+            return unfit(copy, f"when its row was written, it had no column {lacking[0]}")
+        read, values = zip(*map(by_name.__getitem__, names), strict=True)
+        logged = RowValues(values, read, _size(values))
+        committed = CommittedRow(logged, copy.timestamp_ms, ("", 0))
+        return remapped(copy, evaluator.events([committed], 0))
+
+    def _connect(self) -> MysqlSession:
+        return connect(self._url, f"mapping parked rows of journal {self._table.table}")
+
+
+def _decoded_image(image: RowImage) -> Iterator[_Pair]:
+    logged, data = image
+    body = BytesIO(data)
+    nulls = int.from_bytes(body.read((len(logged) + 7) // 8), "little")
+    for at, column in enumerate(logged):
+        if nulls >> at & 1:
+            yield column, None
+            continue
+        start = body.tell()
+        skipper(column)(body)
+        with suppress(ValueError, LookupError, zlib.error):
+            read = value_reader(column, BACKFILL_BYTES, is_id=False)
+            if isinstance(value := read(BytesIO(data[start : body.tell()])), int | bytes):
+                yield column, value
+
+
+def _described(name: str, column: MysqlColumn) -> LoggedColumn:
+    """Describe a column of the table as far as the evaluator needs it."""
+    if column.kind in INTEGER_TYPES or column.kind == "bit":
+        kind = ColumnKind.BIT if column.kind == "bit" else ColumnKind.INTEGER
+        return LoggedColumn("", kind, 0, name=name)
+    charset = "binary" if column.kind in BINARY_TYPES else "utf8mb4"
+    width = column.length if column.kind == "binary" else 0
+    return LoggedColumn("", ColumnKind.STRING, 0, padded_to=width, name=name, charset=charset)
+
+
+def _selected(column: LoggedColumn) -> str:
+    value = f"raw.{quoted(column.name)}"
+    if column.kind is not ColumnKind.STRING:
+        return f"{value} + 0"
+    return (
+        value if column.charset == "binary" else f"CAST(CONVERT({value} USING utf8mb4) AS BINARY)"
+    )
+
+
+def _size(values: Sequence[Any]) -> int:
+    return sum(len(value) for value in values if isinstance(value, bytes))
+
+
+def _encoded(row: Sequence[_Pair]) -> Original:
+    return {
+        "format": _FORMAT,
+        "columns": [[one.name, one.kind.name, one.charset, one.padded_to] for one, _ in row],
+        "values": [as_string(value) if isinstance(value, bytes) else value for _, value in row],
+    }
+
+
+def _decoded(original: Original | None) -> list[_Pair]:
+    if original is None or original.get("format") != _FORMAT:
+        return []
+    described = (
+        LoggedColumn("", ColumnKind[kind], 0, padded_to=width, name=name, charset=charset)
+        for name, kind, charset, width in original["columns"]
+    )
+    values = (as_bytes(value) if isinstance(value, str) else value for value in original["values"])
+    return list(zip(described, values, strict=True))

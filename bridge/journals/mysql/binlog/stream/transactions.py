@@ -1,0 +1,381 @@
+"""Yield the committed rows of the binary log, each with the position after it.
+
+Not everything in the log was committed. A rolled-back transaction is logged if it created a
+temporary table, and so are rows after a savepoint that it rolled back to. So a transaction's
+outcome is determined before its first row is returned. A transaction that does not fit in memory is
+read twice: once to its end, and then row by row.
+
+The rows of an XA transaction are logged when it is prepared. They count as rows of its XA COMMIT,
+so a position needs no list of prepared transactions: a reader looks back for those it has not seen.
+"""
+
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import count, repeat
+from typing import Any, Protocol
+
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.losses import LossCause
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.positions import BinlogPosition
+from bridge.core.model.rows import JournalRow
+from bridge.journals.mysql.binlog.events.rows import (
+    SKIP_ENTRY,
+    LoggedRow,
+    RowValues,
+    UnreadableError,
+)
+from bridge.journals.mysql.binlog.gaps import SkippedEntries
+from bridge.journals.mysql.binlog.gtid_range import GoneError
+from bridge.journals.mysql.binlog.stream.changes import (
+    BeginEntry,
+    EndEntry,
+    InsertEntry,
+    RollbackEntry,
+    SavepointEntry,
+)
+from bridge.journals.mysql.binlog.stream.connection import BinlogStream
+from bridge.journals.mysql.binlog.stream.conversion import CommittedRow
+from bridge.journals.mysql.binlog.stream.side_effects import SideEffect
+from bridge.journals.shared.rows.mapper import RowMaker
+from bridge.journals.shared.rows.page_builder import MANY_ROWS, Content, take_columns, take_page
+from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
+from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
+from bridge.logs.repeats import LogRateLimiter
+
+__all__ = ["Log", "Step", "Transactions"]
+
+_log = get_logger("bridge.journals")
+
+Step = tuple[JournalRow | CommittedRow | None, int, GtidState, int]
+"""A row, or None at the end of a transaction; its size in bytes; and the fields of the
+`BinlogPosition` after it, which is too slow to create for each row.
+"""
+
+# This runs for every event, and a named tuple's own constructor is twice as slow.
+_new_row: Callable[[tuple[object, ...]], CommittedRow] = partial(tuple.__new__, CommittedRow)
+
+_ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
+_LOOK_BACK = (100, 10_000, 1_000_000)
+"""Transactions before an XA COMMIT that are searched for its rows, before the whole log is."""
+
+_QUIET_S = 600.0
+_VERIFY = (
+    "delete any rows that `bridge verify` lists as missing, insert them again, and run `bridge "
+    "acknowledge`. Sessions that write should use binlog_format = ROW"
+)
+
+
+class Log(Protocol):
+    """A server's binary log."""
+
+    display_name: str
+
+    def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
+        """Open a stream. Unless it `decodes`, it shows only where the journal has rows."""
+
+    def oldest(self) -> GtidState:
+        """Return the GTIDs before the retained log."""
+
+    def end(self) -> GtidState:
+        """Return the GTIDs of all logged transactions."""
+
+
+@dataclass(slots=True)
+class _Outcome:
+    """How a transaction ended.
+
+    Attributes:
+        before, after: the GTIDs that precede it, and those with it.
+        inserts: the number of its row events for the journal.
+        undone: indexes of the row events that it rolled back.
+        held: the row events, if they fit in memory.
+        size: their bytes.
+    """
+
+    before: GtidState
+    after: GtidState
+    committed_ms: int
+    end: EndEntry
+    inserts: int = 0
+    undone: IdRanges = NO_IDS
+    held: list[InsertEntry] | None = field(default_factory=list)
+    size: int = 0
+
+
+_UNFINISHED = EndEntry(committed=False)
+
+
+class Transactions:
+    """Reads forward from a position; used by one thread at a time, except for `interrupt`.
+
+    Args:
+        make: the layout's row mapper.
+        limits: a transaction is buffered up to the bytes of a page, and so are all prepared ones.
+        skipped: decides about unreadable entries.
+
+    Attributes:
+        may_have_missed: set with each report of `events_possibly_missed`.
+        published: these transactions are read again at a start, but not reported again.
+    """
+
+    def __init__(
+        self, log: Log, make: RowMaker, limits: PageLimits, skipped: SkippedEntries
+    ) -> None:
+        self._log = log
+        self._make = make
+        self._limits = limits
+        self._skipped = skipped
+        self.may_have_missed = False
+        self.published = GtidState()
+        self._log_limiter = LogRateLimiter(_QUIET_S)
+        self._stream: BinlogStream | None = None
+        self._second: BinlogStream | None = None  # reads another part of the log meanwhile
+        self._decoding = GtidState()  # the GTIDs before the rows that are being decoded
+        self._searched = GtidState()  # up to which `_drops_follow` has read the log
+        self._last_drop = GtidState()
+
+    def interrupt(self) -> None:
+        """Make another thread's running call fail soon."""
+        if (stream := self._second or self._stream) is not None:
+            stream.interrupt()
+
+    def steps(self, position: BinlogPosition) -> Iterator[Step]:
+        """Return an endless, blocking iterator over the rows committed after a position.
+
+        Raises:
+            GoneError: immediately, if the log after that position is not available.
+        """
+        self._searched = self._last_drop = GtidState()
+        return self._steps(self._begin(position.taken), position)
+
+    def begins(self, until_s: float, wakeup: int) -> bool:
+        """After the end of a transaction, wait for the next; see `BinlogStream.arrives`."""
+        return self._stream is not None and self._stream.arrives(until_s, wakeup)
+
+    def later_renames(self) -> Generator[Mapping[str, str], None, None]:
+        """Yield the new column names of each ALTER TABLE after the rows that are being decoded."""
+        for outcome in self._scan(self._decoding, self._log.end()):
+            if outcome.end.renamed:
+                yield outcome.end.renamed
+
+    def close(self) -> None:
+        """Close the connections; a second call does nothing."""
+        if self._stream is not None:
+            self._stream.close()
+            self._stream = None
+
+    def _begin(self, taken: GtidState) -> BinlogStream:
+        self.close()
+        self._stream = self._log.open(taken)
+        return self._stream
+
+    def _steps(self, stream: BinlogStream, position: BinlogPosition) -> Iterator[Step]:
+        taken, known = position.taken, position.rows
+        prepared: dict[str, _Outcome] = {}
+        outcomes = self._outcomes(stream, taken)
+        while True:
+            self._decoding = taken
+            outcome = next(outcomes)
+            end, after = outcome.end, outcome.after
+            if end.unreadable is not None:
+                self._pass(end.unreadable, end.effect, after)
+            source: _Outcome | None = outcome
+            if end.prepares is not None:
+                self._keep(prepared, end.prepares, outcome)
+            elif end.completes is not None:
+                source = prepared.pop(end.completes, None)
+                if source is None and end.committed:
+                    source = self._find_prepared(end.completes, prepared, taken, after)
+            if end.committed and source is not None and source.inserts:
+                self._decoding = source.before
+                inserts = source.held or _inserts(self._begin(source.before))
+                rows = self._readable(inserts, source.undone, after)
+                yield from self._rows(rows, taken, known, outcome.committed_ms)
+                if not source.held:
+                    same = self._stream if source is outcome else None
+                    outcomes = self._outcomes(same or self._begin(after), after)
+            taken, known = after, 0
+            yield None, 0, taken, 0
+
+    def _keep(self, prepared: dict[str, _Outcome], xa_id: str, outcome: _Outcome) -> None:
+        prepared[xa_id] = outcome
+        if sum(one.size for one in prepared.values() if one.held) > self._limits.max_bytes:
+            outcome.held = None
+
+    def _find_prepared(
+        self, xa_id: str, prepared: dict[str, _Outcome], taken: GtidState, after: GtidState
+    ) -> _Outcome | None:
+        """Search the log before `taken`; add the other transactions that are prepared there."""
+        oldest = self._log.oldest()
+        for since in dict.fromkeys([*(taken.earlier(n, oldest) for n in _LOOK_BACK), oldest]):
+            found: dict[str, _Outcome] = {}
+            try:
+                for outcome in self._scan(since, taken):
+                    if outcome.end.prepares is not None:
+                        found[outcome.end.prepares] = outcome
+                    elif outcome.end.completes is not None:
+                        found.pop(outcome.end.completes, None)
+            except GoneError:  # on MariaDB, another server may have written that number
+                continue
+            if source := found.pop(xa_id, None):
+                prepared.update(found | prepared)
+                return source
+        error = UnreadableError(
+            f"journal {self._log.display_name}: XA transaction {xa_id} was committed, but the "
+            "binary log no longer has the rows that it prepared",
+            f"retain the log for longer than transactions stay prepared, and {SKIP_ENTRY}",
+            code="log-unreadable",
+        )
+        self._skipped.skip(error, after)
+        return None
+
+    def _scan(self, since: GtidState, until: GtidState) -> Iterator[_Outcome]:
+        """Yield the transactions between two GTID sets without their rows, on a second stream."""
+        if since.covers(until):
+            return
+        self._second = stream = self._log.open(since, decodes=False)
+        try:
+            for outcome in self._outcomes(stream, since):
+                outcome.held = None
+                yield outcome
+                if outcome.after.covers(until):
+                    return
+        finally:
+            self._second = None
+            stream.close()
+
+    def _outcomes(self, stream: BinlogStream, taken: GtidState) -> Iterator[_Outcome]:
+        begun: BeginEntry | None = None
+        while True:
+            incident = None  # MariaDB logs it between transactions
+            while begun is None:
+                entry = stream.next()
+                if isinstance(entry, BeginEntry):
+                    begun = entry
+                elif isinstance(entry, EndEntry):
+                    incident = incident or entry.unreadable
+            outcome = _Outcome(taken, taken.having(begun.gtid), begun.committed_ms, _UNFINISHED)
+            begun = self._read_to_end(stream, outcome)
+            if incident is not None:
+                outcome.end = replace(outcome.end, unreadable=incident, effect=None)
+            yield outcome
+            taken = outcome.after
+
+    def _read_to_end(self, stream: BinlogStream, outcome: _Outcome) -> BeginEntry | None:
+        """Fill in the outcome; return the next beginning if the transaction has no end."""
+        savepoints: dict[str, int] = {}
+        while True:
+            entry = stream.next(with_rows=outcome.held is not None)
+            if isinstance(entry, InsertEntry):
+                outcome.inserts += 1
+                outcome.size += 0 if entry.rows else _ROW_OVERHEAD
+                for row in entry.rows:
+                    outcome.size += (
+                        row.size if isinstance(row, RowValues) else row[0][SIZE]
+                    ) + _ROW_OVERHEAD
+                if outcome.size > self._limits.max_bytes:
+                    outcome.held = None
+                elif outcome.held is not None:
+                    outcome.held.append(entry)
+            elif isinstance(entry, EndEntry):
+                outcome.end = entry
+                return None
+            elif isinstance(entry, SavepointEntry):
+                savepoints[entry.name.lower()] = outcome.inserts
+            elif isinstance(entry, RollbackEntry):
+                first = savepoints.get(entry.name.lower(), 0)
+                outcome.undone |= IdRanges.between(first, outcome.inserts - 1)
+            else:  # the server crashed before the end was logged
+                return entry
+
+    def _readable(
+        self, inserts: Iterable[InsertEntry], undone: IdRanges, after: GtidState
+    ) -> Iterator[list[LoggedRow]]:
+        """Yield the rows that were not rolled back, of the transaction that ends at `after`."""
+        for at, entry in enumerate(inserts):
+            if undone.ranges and at in undone:
+                continue
+            error, effect = entry.unreadable, entry.effect
+            if error is None or (effect and effect.if_dropped and not self._drops_follow(after)):
+                yield entry.rows
+            else:
+                self._pass(error, effect, after)
+
+    def _pass(self, error: UnreadableError, effect: SideEffect | None, after: GtidState) -> None:
+        """Stop at an entry that may hide rows, or report it."""
+        if effect is None or effect.stops:
+            self._skipped.skip(error, after)
+        elif not self.published.covers(after) and self._log_limiter.due(str(effect)):
+            fields = {"what": error.what, "gtids": str(after)}
+            if effect.is_remote:
+                _log.info("events_possibly_missed", **fields)
+            else:
+                self.may_have_missed = True
+                report_loss(_log.warning, LossCause.STATEMENT, **fields, hint=_VERIFY)
+
+    def _drops_follow(self, after: GtidState) -> bool:
+        """Return whether the log after these GTIDs has a statement that may drop triggers."""
+        end = self._log.end()
+        for outcome in self._scan(self._searched if self._searched.covers(after) else after, end):
+            if outcome.end.drops_triggers:
+                self._last_drop = outcome.after
+        self._searched = end
+        return not after.covers(self._last_drop)
+
+    def _rows(
+        self,
+        inserts: Iterable[list[LoggedRow]],
+        taken: GtidState,
+        known: int,
+        committed_ms: int,
+    ) -> Iterator[Step]:
+        """Yield the rows of the transaction after `taken`, except for the first `known`."""
+        before, number, make = str(taken), 0, self._make
+        for rows in inserts:
+            if number >= known and (page := self._by_column(rows, before, number)):
+                yield from zip(*page, repeat(taken), count(number + 1), strict=False)
+                number += len(rows)
+                continue
+            for logged in rows:
+                number += 1
+                if number <= known:
+                    continue
+                if isinstance(logged, RowValues):
+                    committed = _new_row((logged, committed_ms, (before, number)))
+                    yield committed, logged.size, taken, number
+                else:
+                    values, content = logged
+                    raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
+                    row = make(raw, raw[PAYLOAD]) if content is None else self._large(raw, content)
+                    yield row, raw[SIZE], taken, number
+
+    def _by_column(
+        self, rows: Sequence[LoggedRow], before: str, number: int
+    ) -> tuple[list[JournalRow], Sequence[int]] | None:
+        """Return the events and sizes of the rows after `number`; None if any is unusual."""
+        if not rows or isinstance(rows[0], RowValues):
+            return None
+        plain = [row[0] for row in rows if not isinstance(row, RowValues) and row[1] is None]
+        if len(plain) < max(len(rows), MANY_ROWS):
+            return None
+        keys = [before] * len(rows), range(number + 1, number + 1 + len(rows))
+        columns: list[Sequence[Any]] = [*zip(*plain, strict=True), *keys]
+        events = take_columns(columns, self._make, self._limits)
+        return (events, columns[SIZE]) if events and len(events) == len(rows) else None
+
+    def _large(self, raw: RawRow, content: Content) -> JournalRow:
+        [row], _ = take_page([raw], self._make, lambda _: content, self._limits)
+        return row
+
+
+def _inserts(stream: BinlogStream) -> Iterator[InsertEntry]:
+    """Yield the row events of the next transaction, which is known to have an end."""
+    while not isinstance(stream.next(), BeginEntry):
+        pass
+    while not isinstance(entry := stream.next(), EndEntry):
+        if isinstance(entry, InsertEntry):
+            yield entry

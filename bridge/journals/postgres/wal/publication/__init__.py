@@ -1,0 +1,1 @@
+"""Detect rows that a journal's publication does not deliver."""

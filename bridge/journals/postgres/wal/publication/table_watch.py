@@ -1,0 +1,136 @@
+"""Detect rows that get into a journal without passing through its publication."""
+
+from typing import Any, NamedTuple
+
+from psycopg import Connection, sql
+
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.findings import Finding, error, refuse
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.publication.undone_changes import report_undone_changes
+from bridge.journals.postgres.wal.slot import SlotStatus, WalNames, commit_state, remedy
+
+__all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of"]
+
+
+class Tables(NamedTuple):
+    """The journal's table with its partitions and child tables; names are None if there is none.
+
+    Attributes:
+        unlogged: a member whose rows are not in the log.
+        unpublished: a child table, other than a partition, that the publication lacks.
+        generated: a column that the layout reads and the log lacks.
+        version: changes whenever one of them is altered, renamed, attached or detached.
+    """
+
+    exists: bool
+    unlogged: str | None
+    unpublished: str | None
+    generated: str | None
+    version: str
+
+    def problem(self, display_name: str) -> Finding | None:
+        """Return why the WAL cannot deliver all events of these tables; None if it can."""
+        if self.generated is not None:
+            return error(
+                f"{display_name}: column {self.generated} is generated, and the write-ahead log "
+                "lacks it",
+                "read the columns that it is computed from, or use `install: outbox`",
+            )
+        if self.unlogged is not None:
+            return error(
+                f"{display_name}: rows of {self.unlogged} are not in the write-ahead log",
+                "ALTER TABLE … SET LOGGED, or detach it; then run `bridge init`, and "
+                "`bridge cursors reanchor` if it holds events",
+            )
+        return None
+
+
+def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
+    """Read the catalog; this takes no lock on the tables."""
+    return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
+
+
+def partitions_entry(conn: Connection[Any], names: WalNames) -> str:
+    """Return the value for the key ``partitions`` that accepts the present ones with their rows."""
+    return _entries(_partitions(conn, names))
+
+
+def _partitions(conn: Connection[Any], names: WalNames) -> list[Any]:
+    return conn.execute(names.statement("partitions").encode()).fetchall()
+
+
+def _entries(partitions: list[Any]) -> str:
+    return ",".join(entry for entry, *_ in partitions)
+
+
+class TableWatch:
+    """Records in `bridge_state` that rows were missed, so that undoing the cause does not hide it.
+
+    `look` then reports the slot as damaged, until `bridge init` lists a new backfill.
+    """
+
+    def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
+        self._conn = conn
+        self._display_name = table.display_name
+        self._names = names
+        self._checked: str | None = None
+        parts = {name: sql.SQL(names.statement(name)) for name in ("tables", "look")}
+        self._statement = names.statement("tables_and_slot", **parts).encode()
+
+    def check(self, *, moves: bool = True) -> SlotStatus | None:
+        """Check the tables if the log has moved; return the slot's state, unless this changed it.
+
+        Raises:
+            SetupError: the table is gone, or a column that is read is generated.
+            OperatorError: a member is unlogged.
+        """
+        if not moves:
+            return None
+        [row] = self._conn.execute(self._statement, prepare=True)
+        tables = Tables(*row[: len(Tables._fields)])
+        if not tables.exists:
+            what = f"table {self._display_name} does not exist"
+            raise SetupError(what, "rename it back", code="journal-unfit")
+        if tables.generated:
+            refuse([tables.problem(self._display_name)])
+        if tables.unlogged:
+            why = f"{tables.unlogged} was not logged, and needs ALTER TABLE SET LOGGED"
+            self._note("lost", why)
+            hint = remedy(SlotStatus(*row[len(tables) :]), tables.unlogged)
+            raise OperatorError(f"journal {self._display_name}: {why}", hint, code="log-lost")
+        if tables.unpublished:
+            self._note("lost", f"its child table {tables.unpublished} is not in its publication")
+        elif tables.version != self._checked:
+            self._check_partitions()
+            report_undone_changes(self._conn, self._names)
+            self._checked = tables.version
+        else:
+            return SlotStatus(*row[len(tables) :])
+        return None
+
+    def has_changed(self) -> bool:
+        """Ask cheaply whether the tables differ from those of the last `check`."""
+        statement = self._names.statement("version_of_tables").encode()
+        return self._conn.execute(statement, prepare=True).fetchone() != (self._checked,)
+
+    def _check_partitions(self) -> None:
+        """Rows that a table held when it was attached were never inserted into the journal."""
+        partitions = _partitions(self._conn, self._names)
+        for entry, is_new, name, bounds, attached, command, created_with in partitions:
+            if not is_new:
+                continue
+            values = {"xmin": attached, "cmin": command, "created_with": created_with}
+            statement = self._names.statement(
+                "attached_with_rows",
+                oid=sql.Literal(entry.partition(":")[0]),
+                bounds=sql.SQL(bounds or "true"),
+                **{key: sql.Literal(value) for key, value in values.items()},
+            )
+            if self._conn.execute(statement.encode()).fetchall():
+                self._note("lost", f"partition {name} held rows when it was attached")
+                return
+        self._note("partitions", _entries(partitions))
+
+    def _note(self, key: str, value: str) -> None:
+        commit_state(self._conn, self._names, {key: value})

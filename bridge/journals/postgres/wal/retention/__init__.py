@@ -1,0 +1,1 @@
+"""Release published WAL, without harm to the primary or its standbys."""

@@ -1,0 +1,216 @@
+"""Advance the replication slot, so that the server can remove WAL that is published."""
+
+import time
+from collections import deque
+from collections.abc import Sequence
+from contextlib import AbstractContextManager, suppress
+
+from psycopg import Connection, errors, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.positions import WalPosition
+from bridge.journals.ports.outbox import PurgeCheckpoint
+from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.durability import lsn_text
+from bridge.journals.postgres.db.state import PostgresState
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.retention.senders import FlushLimit, end_holder
+from bridge.journals.postgres.wal.retention.slot_holder import SlotHolder
+from bridge.journals.postgres.wal.retention.standby_wait import (
+    StandbyWait,
+    log_running_transactions,
+)
+from bridge.journals.postgres.wal.setup.seal import WalSeal
+from bridge.journals.postgres.wal.slot import (
+    SlotStatus,
+    WalNames,
+    keep_alive,
+    require_retained,
+    require_slot,
+    slot_name,
+    slot_status,
+)
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.lazy_connection import LazyConnection
+from bridge.journals.shared.restores.witness import Witness
+from bridge.retry import attempts
+
+__all__ = ["KEPT_BYTES", "WalRetention"]
+
+KEPT_BYTES = 16_777_216
+"""WAL that is retained before the cursor, so that a starting relay can see the latest events."""
+
+KEPT_S = 30.0
+"""How long that margin is retained at most. A quiet server takes days to write 16 MiB. A slot that
+stands still so long keeps its last burst, leaves a standby's copy unusable, and is dropped by Neon.
+"""
+
+_URGENT_KEPT_S = 2.0
+"""Replaces `KEPT_S` while a standby waits. A command that has just read a cursor needs its WAL."""
+
+_URGENT_PASSES = 3
+"""An advance moves `restart_lsn` and `catalog_xmin` to only one of the records that it confirms.
+The next one moves `restart_lsn` to the last, and the third decodes with a snapshot from there.
+"""
+
+_BACKLOG_BYTES = 1_073_741_824
+"""With so much unpublished WAL the slot is not held: a held slot frees its WAL only in few, large
+steps, and the server would decode the backlog twice.
+"""
+
+_RELEASE_S = 1.0
+
+_FREE_SENDERS = (
+    "SELECT current_setting('max_wal_senders')::int - count(*) FROM pg_catalog.pg_stat_replication"
+)
+
+
+class WalRetention(LazyConnection[Connection[TupleRow]]):
+    """An `Outbox` that advances the journal's slot after the committed cursors.
+
+    A parked event is read from the journal's table, so it retains no WAL. The role needs
+    REPLICATION.
+
+    Args:
+        kept: bytes of WAL before the cursors that are retained.
+        kept_s: see `KEPT_S`.
+    """
+
+    def __init__(
+        self, target: SqlTarget[JournalTable], kept: int = KEPT_BYTES, kept_s: float = KEPT_S
+    ) -> None:
+        self._target = target
+        self._url = target.url
+        self._table = target.table
+        self._label = f"bridge purge {'/'.join(target.relay)}"
+        self._state = PostgresState(target.relay, target.table)
+        self._witness = Witness(self._state)
+        self._kept = kept
+
+        self._kept_s = kept_s
+        self._published = 0
+        self._published_at: deque[tuple[float, int]] = deque()
+        self._holder: SlotHolder | None = None
+        self._limit = FlushLimit()
+        self._takes_over = True
+        self._wait = StandbyWait()
+
+    def hold(self) -> None:
+        """Keep the slot active until `close`; call it periodically."""
+        if self._holder is not None and self._holder.is_alive:
+            return
+        self._let_go()
+        names, now = self._query_slot()
+        if now.active and self._takes_over:  # only once, in case this relay has been replaced too
+            with self._errors():
+                end_holder(self._connected(), names.slot)
+            now = self._when_free()
+        self._takes_over = False
+        if not (now.active or _is_backlog(now)) and self._has_spare_sender():
+            self._holder = SlotHolder(self._url, f"{self._label} slot", names.slot)
+
+    def is_urgent(self) -> bool:
+        """Return whether a standby waits for the slot to advance; `purge` then hurries."""
+        with self._errors():
+            conn = self._connected()
+            return self._wait.check(conn, slot_name(conn, self._table))
+
+    def checkpoint(self) -> PurgeCheckpoint | None:
+        """Return a dummy: the slot itself is the checkpoint, and each advance is checked."""
+        names, now = self._query_slot()
+        if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
+            with self._errors():
+                keep_alive(self._connected(), names)
+        return PurgeCheckpoint("", "") if now.flushed > (now.confirmed or 0) else None
+
+    def release(
+        self, _checkpoint: PurgeCheckpoint, cursor: Cursor, _parked: Sequence[ParkedEntity], /
+    ) -> None:
+        if isinstance(cursor.position, WalPosition):
+            with self._errors():
+                self._witness.establish(self._connected(), cursor.identity)
+            self._published = cursor.position.lsn
+            self._published_at.append((time.monotonic(), self._published))
+            long_ago = time.monotonic() - self._kept_s
+            while len(self._published_at) > 1 and self._published_at[1][0] <= long_ago:
+                self._published_at.popleft()
+
+    def purge(self) -> bool:
+        names, now = self._query_slot()
+        lsn = max(self._published - self._kept, self._published_before(self._kept_s))
+        hurries = self._wait.is_urgent and (now.retained or 0) <= _BACKLOG_BYTES
+        if hurries:
+            lsn = max(lsn, self._published_before(min(self._kept_s, _URGENT_KEPT_S)))
+            log_running_transactions(self._url, f"{self._label} standby")
+        if lsn <= (now.confirmed or 0):
+            return False
+        if self._holder is not None:
+            if not (hurries or _is_backlog(now)) and (allowed := self._allowed(lsn)) is not None:
+                if allowed > (now.confirmed or 0):
+                    self._holder.advance(allowed)
+                return False
+            self._let_go()  # until the next `hold`
+            self._when_free()
+        advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
+        # Another relay may be holding or advancing it right now.
+        with self._errors(), suppress(errors.ObjectInUse):
+            for _ in range(_URGENT_PASSES if hurries else 1):
+                self._connected().execute(advance.encode())
+        return False
+
+    def seal(self) -> WalSeal:
+        """Return the journal's seal; see `Sealable`."""
+        return WalSeal(self._target)
+
+    def close(self) -> None:
+        self._let_go()
+        super().close()
+
+    def _published_before(self, seconds: float) -> int:
+        limit = time.monotonic() - seconds
+        return max((lsn for at, lsn in self._published_at if at <= limit), default=0)
+
+    def _let_go(self) -> None:
+        if self._holder is not None:
+            self._holder.close()
+            self._holder = None
+
+    def _when_free(self) -> SlotStatus:
+        """Wait briefly for the server to release the slot of a sender that is ending."""
+        for _ in attempts(_RELEASE_S, 0.002):
+            if not (now := self._query_slot()[1]).active:
+                break
+        return now
+
+    def _has_spare_sender(self) -> bool:
+        """Return whether holding the slot would leave one for a reader or a standby."""
+        with self._errors():
+            [(free,)] = self._connected().execute(_FREE_SENDERS)
+        return bool(free > 1)
+
+    def _allowed(self, lsn: int) -> int | None:
+        with self._errors():
+            return self._limit.allowed(self._connected(), lsn)
+
+    def _query_slot(self) -> tuple[WalNames, SlotStatus]:
+        with self._errors():
+            conn = self._connected()
+            names, slot = require_slot(conn, self._table)
+            now = slot_status(conn, names)
+        require_retained(self._table.display_name, slot, now, WalPosition(now.confirmed or 0))
+        return names, now
+
+    def _connect(self) -> Connection[TupleRow]:
+        return connect(self._url, self._label)
+
+    def _prepare(self, conn: Connection[TupleRow]) -> None:
+        self._table = self._state.locate(conn)
+
+    def _errors(self) -> AbstractContextManager[None]:
+        return database_errors(f"moving the replication slot of journal {self._table.display_name}")
+
+
+def _is_backlog(now: SlotStatus) -> bool:
+    return now.flushed - (now.confirmed or 0) > _BACKLOG_BYTES

@@ -1,0 +1,173 @@
+"""The inspection of a server and its replication slot for the `wal` ordering."""
+
+from collections.abc import Iterator
+
+from psycopg import sql
+
+from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.refusals import may_replicate, refusal
+from bridge.journals.postgres.db.statements import load
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.timelines import REPLICATION_HINT
+from bridge.journals.postgres.db.wal_functions import LOGICAL_HINT
+from bridge.journals.postgres.wal.publication.member_watch import check_renamed
+from bridge.journals.postgres.wal.publication.table_watch import tables_of
+from bridge.journals.postgres.wal.publication.unlisted_tables import check_unlisted
+from bridge.journals.postgres.wal.slot import (
+    SEALED_HINT,
+    SEALED_KEY,
+    WalNames,
+    damage,
+    read_state,
+    recorded,
+    remedy,
+    slot_name,
+    slot_status,
+)
+from bridge.journals.shared.messages import SAMPLED_ENTITIES
+
+__all__ = ["check_log", "check_publisher", "check_replication", "check_server"]
+
+LOW_BYTES = 1_073_741_824
+"""With less retained WAL than this, a short outage of relays or brokers can lose the slot."""
+
+_NEEDED = 2
+"""Slots, and WAL senders, for a relay with one shard."""
+
+_SPARE_SLOTS = 2
+"""Temporary copies of the slot: one for a shard's relay, one for an operator's command."""
+
+_SIZE = "max_slot_wal_keep_size"
+_DISK = (
+    f"set {_SIZE} to the space that the disk can spare: beyond it the slot is lost and the relay "
+    "reports that, but the server keeps running"
+)
+_LOST = (
+    "after a promotion the relay needs `bridge init` and a re-anchor, and events that the "
+    "application deleted before they were read are lost"
+)
+
+
+def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    """Check the server, and then the slot."""
+    names = WalNames(table, slot_name(conn, table))
+    yield from check_server(conn)
+    if found := tables_of(conn, names).problem(table.display_name):
+        yield found
+    slot = recorded(conn, names)
+    if slot is None:
+        yield error(
+            f"no replication slot was created for {table.display_name}", "run `bridge init`"
+        )
+    elif (why := damage(slot, now := slot_status(conn, names))) is not None:
+        yield error(f"{table.display_name}: {why}", remedy(now))
+    elif read_state(conn, names, SEALED_KEY):  # the re-anchor that ends it must be able to read
+        what = f"{table.display_name} is sealed for an upgrade, and refuses new events"
+        yield Finding("error", what, SEALED_HINT, stops_relay=False)
+    else:
+        yield from _check_failover(conn, names)
+        if table.numbers_events:
+            yield from check_renamed(conn, names)
+            yield from check_unlisted(conn, names)
+        else:
+            yield from _check_compaction(conn, table, names)
+
+
+def _check_failover(conn: Connection, names: WalNames) -> Iterator[Finding]:
+    """Warn that a promoted standby will not have the slot."""
+    match slot_status(conn, names).failover:
+        case None:
+            yield warning(
+                f"before PostgreSQL 17, standbys do not get the slot {names.slot}: {_LOST}",
+                "upgrade, or have the cluster manager copy the slot (Patroni: a permanent slot); "
+                "ignore this if the server is never replaced by a standby",
+            )
+        case False:
+            yield warning(f"{names.slot} is not a failover slot: {_LOST}", "run `bridge init`")
+
+
+def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) -> Iterator[Finding]:
+    """Warn of events deleted before the slot was created; later ones still arrive from the WAL."""
+    statement = names.statement("cut_before", limit=sql.Literal(SAMPLED_ENTITIES))
+    row = conn.execute(statement.encode()).fetchone()
+    if row is not None:
+        yield warning(
+            f"{table.display_name} was compacted before `bridge init` (entity {row[0]!r} started "
+            f"with event {row[1]}): the events deleted by then are not published",
+            "ignore this if no consumer needs them: events that are deleted later are still "
+            "published, from the WAL",
+        )
+
+
+def check_replication(conn: Connection, role: str) -> Iterator[Finding]:
+    """Try whether the current role, whose name is `role`, may use a slot."""
+    if not may_replicate(conn):
+        yield error(f"role {role} may not replicate", REPLICATION_HINT)
+
+
+def check_publisher(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    """Try to create the publication that a pattern needs, and roll that back."""
+    if not table.is_pattern:
+        return
+    with conn.transaction(force_rollback=True):
+        why = refusal(conn, load("trials")["publish_all"])
+    if why:
+        yield error(
+            f"{table.display_name} needs a publication FOR ALL TABLES, which role "
+            f"{conn.info.user} may not create ({why})",
+            "run `bridge init --relay-role …` as a superuser, or the provider's administrator",
+            code="database-privilege",
+        )
+
+
+def check_server(conn: Connection) -> Iterator[Finding]:
+    """Check the settings, and the current role's privileges."""
+    settings = conn.execute(load("trials")["wal_settings"].encode())
+    [(level, keep, free, idle_limit, slots, senders)] = settings
+    if level != "logical":
+        yield error(
+            f"the server has wal_level={level}, ordering wal needs logical",
+            LOGICAL_HINT,
+        )
+    yield from check_replication(conn, conn.info.user)
+    if slots < _NEEDED:
+        yield error(
+            f"max_replication_slots is {slots}: the journal needs one, and each reader another",
+            "raise max_replication_slots, and max_wal_senders with it",
+            code="database-settings",
+        )
+    elif senders < _NEEDED:
+        yield warning(
+            f"max_wal_senders is {senders}: a relay takes one for each shard and one that keeps "
+            "the slot active, and each command that queries the journal takes another",
+            "raise max_wal_senders",
+        )
+    elif free < _SPARE_SLOTS:
+        yield warning(
+            f"{free} of max_replication_slots are free; each shard's relay and each command that "
+            "queries the journal takes one",
+            "raise max_replication_slots, and max_wal_senders with it",
+        )
+    if idle_limit is not None:
+        yield warning(
+            f"idle_replication_slot_timeout is {idle_limit}: the server invalidates the journal's "
+            "slot when no relay runs for that long",
+            "set it to 0, or above the longest time for which relays may be down",
+        )
+    yield from _check_limit(keep)
+
+
+def _check_limit(keep: int | None) -> Iterator[Finding]:
+    if keep is None:
+        yield warning(
+            f"{_SIZE} is not limited: while no relay publishes, the server keeps its write-ahead "
+            "log until its disk is full",
+            _DISK,
+        )
+    elif keep < LOW_BYTES:
+        yield warning(
+            f"{_SIZE} is {keep // 1_048_576} MB: a relay that is down while more than that is "
+            "written loses its slot",
+            _DISK,
+        )

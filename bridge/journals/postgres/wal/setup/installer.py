@@ -1,0 +1,250 @@
+"""The `Installer` for the `wal` ordering.
+
+It adds nothing to a third-party table: it creates a publication, a slot and bridge's own tables.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+
+from psycopg import Connection, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.positions import Position, WalPosition
+from bridge.journals.ports.findings import Inspection, refuse
+from bridge.journals.ports.start import StartRecord
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.connection import connect, is_pooled
+from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
+from bridge.journals.postgres.setup import ddl
+from bridge.journals.postgres.setup import plan_and_apply as install
+from bridge.journals.postgres.setup.installer import PostgresInstaller
+from bridge.journals.postgres.setup.placement import placed
+from bridge.journals.postgres.wal.publication.member_watch import accept_members
+from bridge.journals.postgres.wal.publication.table_watch import tables_of
+from bridge.journals.postgres.wal.publication.unlisted_tables import check_unlisted
+from bridge.journals.postgres.wal.setup.checks import check_publisher, check_server
+from bridge.journals.postgres.wal.setup.slot_creation import (
+    create_publication,
+    create_slot,
+    enable_failover,
+    failover_statements,
+    relist_rows,
+    removal_statements,
+    slot_statements,
+)
+from bridge.journals.postgres.wal.slot import (
+    WalNames,
+    damage,
+    read_state,
+    recorded,
+    slot_name,
+    slot_status,
+    write_state,
+)
+from bridge.journals.postgres.wal.stream.backlog import pending_rows
+from bridge.journals.postgres.wal.stream.conversion import LoggedKey
+from bridge.journals.postgres.wal.stream.parked_rows import count_deleted
+from bridge.journals.shared.log.gap import (
+    LOG_GAP_KEY,
+    UNREAD_KEY,
+    log_start_record,
+    unread_flag,
+    warn_of_gap,
+)
+from bridge.journals.shared.messages import holds_events
+from bridge.logs import get_logger
+
+__all__ = ["WalInstaller"]
+
+_log = get_logger("bridge.journals")
+
+
+class WalInstaller(PostgresInstaller):
+    """Installs for the reader that the table names."""
+
+    def plan(self, relay_role: str | None) -> Sequence[str]:
+        with self._with_slot(placed) as (conn, names):
+            base = install.plan_for(
+                conn, self._table, relay_role=relay_role, standbys=self._standbys
+            )
+            if _is_intact(conn, self._table, names):
+                slot = failover_statements(conn, names)
+            else:
+                slot = slot_statements(conn, names)
+            return (*base, *_tables(names, relay_role), *slot)
+
+    def install(self, relay_role: str | None) -> None:
+        """Leave an intact slot alone. Any other gets a new publication and a new backfill."""
+        with self._with_slot(placed) as (conn, names):
+            self._require_replication(conn)
+            unfit = tables_of(conn, names).problem(self._table.display_name)
+            refuse([*check_server(conn), unfit])
+            refuse(check_publisher(conn, self._table))
+            if not _is_intact(conn, self._table, names):
+                self._try_replication()
+            self._install(conn, relay_role)
+            for statement in _tables(names, relay_role):
+                conn.execute(statement.encode())
+            if is_intact := _is_intact(conn, self._table, names):
+                enable_failover(conn, self._url, names)
+            else:
+                _record_gap(conn, names)
+                create_publication(conn, names)
+                # First, because nothing else stops an older cursor on a slot that is kept.
+                conn.execute(names.statement("forget_witnesses").encode())
+                create_slot(conn, self._url, names, self._start)
+                for risk in check_unlisted(conn, names):
+                    _log.warning("install_warning", what=risk.what, hint=risk.hint)
+            if self._table.is_pattern:
+                accept_members(conn, self._table, names, is_new_slot=not is_intact)
+
+    def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
+        with self._with_slot() as (_, names):
+            rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
+            return (*removal_statements(names), *rest)
+
+    def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
+        """Drop the slot first, because it retains WAL."""
+        with self._with_slot() as (conn, names):
+            if not drop_events:
+                _require_no_events(conn, self._table)
+            for statement in removal_statements(names):
+                conn.execute(statement.encode())
+            self._uninstall(conn, relay_role, drop_events=drop_events)
+
+    def inspect(self) -> Inspection:
+        with self._with_slot() as (conn, _):
+            self._require_replication(conn)
+            return self._inspect(conn)
+
+    def bypassed(self, limit: int) -> int:  # noqa: ARG002
+        """Return 0: there is no trigger."""
+        return 0
+
+    def objects(self) -> Sequence[str]:
+        with self._with_slot() as (conn, names):
+            return catalog.objects(conn, self._table, self._table.own_schema_name, slot=names.slot)
+
+    def only_in_log(self, position: Position | None) -> int:
+        with self._with_slot() as (conn, names):
+            if not _is_intact(conn, self._table, names):
+                return 0
+            retained = WalPosition(slot_status(conn, names).confirmed or 0)
+            start = max(position, retained) if isinstance(position, WalPosition) else retained
+            blocks = pending_rows(self._url, "bridge install", self._table, start)
+            if self._table.numbers_events:  # no row can be found by its number
+                return sum(map(len, blocks))
+            return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
+
+    def renew_backfill(self) -> None:
+        """List the table again if the slot has advanced, and keep the witnesses."""
+        with self._with_slot() as (conn, names):
+            slot, now = recorded(conn, names), slot_status(conn, names)
+            if slot and (now.confirmed or 0) > slot.began and not self._table.numbers_events:
+                create_slot(conn, self._url, names, self._start)
+
+    def deleted_from_backfill(self, after: int) -> int:
+        with self._with_slot() as (conn, _):
+            table = self._table
+            is_listed = table.numbers_events and catalog.relation(conn, table.home, BEFORE_TABLE)
+            return count_deleted(conn, table, after) if is_listed else 0
+
+    def log_gap(self, position: Position | None) -> str | None:
+        with self._with_slot() as (conn, names):
+            if catalog.relation(conn, self._table.home, STATE_TABLE) is None:
+                return None
+            if (slot := recorded(conn, names)) is None:
+                return None
+            now = slot_status(conn, names)
+            if (why := read_state(conn, names, LOG_GAP_KEY)) or now.is_sealed:
+                return why or None
+            if why := damage(slot, now):
+                return why
+        if isinstance(position, WalPosition) and (now.confirmed or 0) > position.lsn:
+            return "its replication slot was recreated, or advanced by another client"
+        return None
+
+    def accept_log_gap(self) -> None:
+        with self._with_slot() as (conn, names):
+            if read_state(conn, names, LOG_GAP_KEY):
+                write_state(conn, names, LOG_GAP_KEY, "")
+
+    def start_record(self) -> StartRecord:
+        with self._with_slot() as (conn, names):
+            state = _state_of(conn, names)
+            slot, now = recorded(conn, names), slot_status(conn, names)
+        record = log_start_record(state, state.get(LOG_GAP_KEY))
+        has_backfill = slot is not None and (now.confirmed or 0) <= slot.began
+        return record if has_backfill else replace(record, has_unknown_age=False)
+
+    def relist_rows(self, _position: Position | None, used: int, /) -> None:
+        """Implement `RelistsRows`."""
+        with self._with_slot() as (conn, names):
+            if _is_intact(conn, self._table, names):
+                relist_rows(conn, self._url, names, self._start, used)
+
+    def _require_replication(self, conn: Connection[TupleRow]) -> None:
+        """Raise `SetupError` if a pooler does not pass replication connections through."""
+        if is_pooled(conn):
+            self._try_replication()
+
+    def _try_replication(self) -> None:
+        connect(self._url, "bridge install", replication=True).close()
+
+    @contextmanager
+    def _with_slot(
+        self, locate: Callable[[Connection[TupleRow], JournalTable], JournalTable] = located
+    ) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
+        with self._connection() as conn:
+            self._table = locate(conn, self._table)
+            yield conn, WalNames(self._table, slot_name(conn, self._table))
+
+
+def _record_gap(conn: Connection[TupleRow], names: WalNames) -> None:
+    """Record why the slot is replaced. `WalSeal` knows whether a seal has left a gap."""
+    slot, now = recorded(conn, names), slot_status(conn, names)
+    if slot is not None and not now.is_sealed and (why := damage(slot, now)):
+        warn_of_gap(names.table.display_name, why)
+        state = _state_of(conn, names)
+        if not state.get(LOG_GAP_KEY):
+            write_state(conn, names, UNREAD_KEY, unread_flag(state))
+        write_state(conn, names, LOG_GAP_KEY, why)
+
+
+def _state_of(conn: Connection[TupleRow], names: WalNames) -> dict[str, str]:
+    return dict(conn.execute(names.statement("all_noted").encode()).fetchall())
+
+
+def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:
+    create = names.statement("create_before")
+    if relay_role is None:
+        return (create,)
+    return (create, names.statement("grant_before", role=sql.Identifier(relay_role)))
+
+
+def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
+    """Refuse while the slot still exists; the removal checks again under its lock."""
+    if table.layout.is_own and catalog.relation(conn, table.schema, table.table):
+        relation = sql.Identifier(table.schema, table.table)
+        statement = compose("state", "has_rows", relation=relation)
+        if conn.execute(statement.encode()).fetchone() == (True,):
+            raise holds_events(table.display_name)
+
+
+def _deleted(conn: Connection[TupleRow], table: JournalTable, keys: Sequence[LoggedKey]) -> int:
+    statement = compose("state", "deleted_among", journal=with_parameters(journal_source(table)))
+    params = [[key.persistence_id for key in keys], [key.sequence_nr for key in keys]]
+    [(count,)] = conn.execute(statement.encode(), params).fetchall()
+    return int(count)
+
+
+def _is_intact(conn: Connection[TupleRow], table: JournalTable, names: WalNames) -> bool:
+    """Return whether the slot can deliver everything that was written since its creation."""
+    if catalog.relation(conn, table.home, STATE_TABLE) is None:
+        return False
+    slot = recorded(conn, names)
+    return slot is not None and damage(slot, slot_status(conn, names)) is None

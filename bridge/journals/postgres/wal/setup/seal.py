@@ -1,0 +1,205 @@
+"""Seal a journal with a guard that refuses new events, and that `pg_upgrade` carries over.
+
+The record in `bridge_state` is written once the guard is in place and the WAL has no event after
+the cursors. While both exist, these cursors have read everything.
+"""
+
+import json
+import random
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import asdict, dataclass
+
+from psycopg import Connection, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.numbering import last_number
+from bridge.core.model.positions import Position, WalPosition
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.state import PostgresState
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.table_set import members_of
+from bridge.journals.postgres.setup.install_step import transaction
+from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
+from bridge.journals.postgres.setup.lock_retry import execute
+from bridge.journals.postgres.wal.setup.message_seal import Lockout
+from bridge.journals.postgres.wal.setup.slot_creation import drop_slot
+from bridge.journals.postgres.wal.slot import (
+    SEALED_KEY,
+    WalNames,
+    damage,
+    read_state,
+    require_slot,
+    slot_status,
+    write_state,
+)
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.lock_retry import LockRetry, random_pause
+
+__all__ = ["WalSeal"]
+
+_LABEL = "bridge install"
+
+_Conn = Connection[TupleRow]
+
+
+@dataclass(frozen=True, slots=True)
+class _Record:
+    """The field names are a stored format.
+
+    Attributes:
+        began: identifies the slot that the cursors have read to its end.
+        last_numbers: the number of the last event, by each cursor's `_fingerprint`.
+        accepted: the roles that a `Lockout` may admit.
+    """
+
+    began: int
+    last_numbers: dict[str, int]
+    accepted: Sequence[str] = ()
+
+
+class _Constraints:
+    """The guard of tables: a CHECK constraint that no row passes. See `Lockout` for the methods."""
+
+    def __init__(self, conn: _Conn, names: WalNames) -> None:
+        self._conn = conn
+        self._names = names
+        self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
+
+    def gap(self) -> str | None:
+        if unsealed := self._unsealed():
+            return f"table {unsealed[0].as_string(None)} lacks the constraint {self._names.seal}"
+        return None
+
+    def check(self) -> None:
+        """Do nothing: a constraint binds every role and session."""
+
+    def apply(self) -> None:
+        for table in self._unsealed():  # the lock waits for the writers' open transactions
+            self._alter(self._names.statement("seal", member=table))
+
+    def lift(self) -> bool:
+        if is_sealed := bool(self._sealed()):
+            self._alter(self._names.statement("unseal"))
+        return is_sealed
+
+    def _sealed(self) -> set[TupleRow]:
+        return set(self._conn.execute(self._names.statement("sealed").encode()))
+
+    def _unsealed(self) -> list[sql.Identifier]:
+        table = self._names.table
+        tables = [(table.schema, table.table)]
+        if table.is_pattern:
+            tables = [(one.schema, one.name) for one in members_of(self._conn, table)]
+        sealed = self._sealed()
+        return [sql.Identifier(*one) for one in tables if one not in sealed]
+
+    def _alter(self, statement: str) -> None:
+        execute(self._conn, self._names.table, [transaction([statement])], self._retry)
+
+
+class WalSeal:
+    """A `Seal`. To change it, the role must own the tables, or for messages the database."""
+
+    def __init__(self, target: SqlTarget[JournalTable]) -> None:
+        self._url = target.url
+        self._table = target.table
+        self._state = PostgresState(target.relay, target.table)
+
+    def apply(
+        self,
+        cursors: Sequence[Cursor],
+        end_of: Callable[[Cursor], Position],
+        accepted: Collection[str] = (),
+    ) -> None:
+        fingerprints = set(map(_fingerprint, cursors))
+        with self._connection() as (conn, names):
+            record = _record(conn, names)
+            if (
+                record is None
+                or record.last_numbers.keys() != fingerprints
+                or self._guard(conn, names, record.accepted).gap()
+            ):
+                guard = self._guard(conn, names, accepted)
+                for cursor in cursors:  # so that the usual refusals fail no writer
+                    end_of(cursor)
+                guard.check()
+                write_state(conn, names, SEALED_KEY, "")
+                try:
+                    guard.apply()
+                    numbers = {_fingerprint(one): last_number(end_of(one)) for one in cursors}
+                except (OperatorError, SetupError):
+                    guard.lift()
+                    raise
+                record = _Record(require_slot(conn, self._table)[1].began, numbers, [*accepted])
+                write_state(conn, names, SEALED_KEY, json.dumps(asdict(record)))
+            drop_slot(conn, names)
+
+    def new_positions(self, cursors: Sequence[Cursor]) -> Mapping[int, Position] | None:
+        with self._connection() as (conn, names):
+            if (record := _record(conn, names)) is None:
+                return None
+            _, slot = require_slot(conn, self._table)
+            if damage(slot, slot_status(conn, names)) is not None:
+                raise OperatorError(
+                    f"journal {self._table.display_name} is sealed, and has no replication slot",
+                    "run `bridge init`, then this command again",
+                    code="reanchor-refused",
+                )
+            if slot.began == record.began:  # `apply` was interrupted before it dropped the slot
+                return {}
+            sealed = {
+                one.shard: WalPosition(slot.began, 0, number)
+                for one in cursors
+                if (number := record.last_numbers.get(_fingerprint(one))) is not None
+            }
+            if sealed and (gap := self._guard(conn, names, record.accepted).gap()):
+                raise OperatorError(
+                    f"journal {self._table.display_name}: {gap}, so it may have had events that no "
+                    "relay has read",
+                    "run `bridge cursors reanchor` without --same-history. It publishes the rows "
+                    "that were not deleted; deleted rows and messages from that time are lost",
+                    code="reanchor-refused",
+                )
+            return sealed
+
+    def accepted(self) -> Sequence[str]:
+        with self._connection() as (conn, names):
+            record = _record(conn, names)
+        return record.accepted if record and self._table.message_prefix else ()
+
+    def lift(self) -> bool:
+        with self._connection() as (conn, names):
+            was_sealed = self._guard(conn, names, ()).lift()
+            if _record(conn, names) is not None:
+                write_state(conn, names, SEALED_KEY, "")
+            return was_sealed
+
+    def _guard(
+        self, conn: _Conn, names: WalNames, accepted: Collection[str]
+    ) -> Lockout | _Constraints:
+        if self._table.message_prefix:
+            return Lockout(conn, names, accepted)
+        return _Constraints(conn, names)
+
+    @contextmanager
+    def _connection(self) -> Iterator[tuple[_Conn, WalNames]]:
+        with (
+            closing(connect(self._url, _LABEL)) as conn,
+            database_errors(f"the seal of journal {self._table.display_name}"),
+        ):
+            self._table = self._state.locate(conn)
+            yield conn, require_slot(conn, self._table)[0]
+
+
+def _record(conn: _Conn, names: WalNames) -> _Record | None:
+    text = read_state(conn, names, SEALED_KEY)
+    return _Record(**json.loads(text)) if text else None
+
+
+def _fingerprint(cursor: Cursor) -> str:
+    lsn = cursor.position.lsn if isinstance(cursor.position, WalPosition) else None
+    return f"{cursor.shard}/{cursor.identity.witness}/{cursor.rows}/{lsn}"

@@ -1,0 +1,400 @@
+"""Pick the columns that a layout reads out of logged rows, by each relation's own description.
+
+A row has the columns and types that its relation had when it was written. A migration may have
+changed them since.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+from psycopg import Connection, sql
+
+from bridge.core.model.limits import EventLimits, stand_in_id
+from bridge.core.model.losses import LossCause
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.table_set import is_member_name, is_table_name
+from bridge.journals.postgres.wal.publication.member_watch import warn_of_renamed
+from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.journals.postgres.wal.stream.oversized_values import (
+    TableLookup,
+    placeholder,
+    withheld_size,
+)
+from bridge.journals.postgres.wal.stream.pgoutput import (
+    MESSAGES,
+    Insert,
+    RelationMessage,
+    is_transactional,
+    message_of,
+    values_of,
+)
+from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
+from bridge.layouts import reference
+from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
+from bridge.logs import get_logger
+from bridge.logs.losses import report_loss
+
+__all__ = ["Decoder", "Types", "WalRow", "WholeRow", "table_name"]
+
+Types = tuple[str, ...] | str
+"""The SQL type of each column that is read, or why the columns cannot be identified."""
+
+_KEY_BYTES = 1_024
+"""Longer values, except ids, are skipped if only keys and times are needed."""
+
+_log = get_logger("bridge.journals")
+
+_HEX_PREFIX = 2
+_NOTHING: Mapping[str, int] = {}
+
+
+@dataclass(slots=True)
+class WalRow:
+    """The columns of a logged row that are read.
+
+    Attributes:
+        sort_key: LSN of its commit, and its index in the transaction.
+        values: as the server prints them, in the order of `read_columns`; None for NULL.
+        left_out: sizes of the values that are over the limits, by column. They count as NULL.
+        size: bytes of the other values, roughly as stored.
+        committed_ms: the time of its commit.
+        relation: describes its table; None for a logical decoding message.
+        message: the whole row, if the decoder keeps that; see `Decoder.whole`.
+        abridged: instead, for a row with `left_out`: all values, with placeholders for large ones.
+        stored: looks those up in the table.
+        is_stored: the table was found to have them, so `abridged` may serve as the whole row.
+    """
+
+    sort_key: tuple[int, int]
+    types: Types
+    values: list[bytes | None]
+    left_out: Mapping[str, int]
+    size: int
+    committed_ms: int = 0
+    relation: RelationMessage | None = None
+    message: bytes | None = None
+    abridged: Sequence[bytes | None] = ()
+    stored: TableLookup | None = None
+    is_stored: bool = False
+
+
+class WholeRow(NamedTuple):
+    """All columns of a row as the server prints them, or the content of a message."""
+
+    relation: RelationMessage | None
+    values: Sequence[bytes | None]
+    committed_ms: int
+
+
+class _Plan(NamedTuple):
+    """How to read the rows of one relation description.
+
+    Attributes:
+        slots: for each logged column, its index among those that are read; None if it is not.
+        binary: indexes of the columns that are printed in hexadecimal.
+        names: the schema and the table, as the last two values of a journal of many tables.
+    """
+
+    slots: Sequence[int | None]
+    types: Types
+    binary: Sequence[int]
+    names: Sequence[bytes] = ()
+
+
+_FOREIGN = _Plan((), (), ())
+"""Of a table that is not part of the journal."""
+
+_TEXT = _Plan((), ("text",), ())
+
+
+class _Attribute(NamedTuple):
+    """A column of the table as it is now; `read_as` is None unless the layout reads it."""
+
+    name: bytes
+    read_as: str | None
+    is_logged: bool
+
+
+class Decoder:
+    """Remembers the description of each relation in one stream.
+
+    Args:
+        keeps_rows: keep each whole row that is at most about twice as large as an event may be.
+        schemas: needed to decode the stream of a pattern.
+        note_skipped: gets the oid of a table with the layout's columns that no pattern matches.
+    """
+
+    def __init__(
+        self,
+        conn: Connection[Any],
+        table: JournalTable,
+        names: WalNames,
+        limits: EventLimits,
+        *,
+        keeps_rows: bool = False,
+        schemas: SchemaNames | None = None,
+        note_skipped: Callable[[int], None] | None = None,
+    ) -> None:
+        self._kept_bytes = 2 * (limits.payload_bytes + limits.metadata_bytes) + _KEY_BYTES
+        self._keeps_rows = keeps_rows
+        self._schemas = schemas if table.is_pattern else None
+        self._depend_on_schema: set[int] = set()  # oids of tables whose own name matches
+        self._note_skipped = note_skipped
+        self._conn = conn
+        self._table = table
+        self._names = names
+        self._max_bytes = max(limits.payload_bytes, limits.metadata_bytes)
+        self._columns = read_columns(table)
+        layout = table.layout
+        self._ids = layout.persistence_id
+        self._prefix = (table.message_prefix or "").encode()
+        self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
+        self._foreign: set[int] = set()
+        self._optional = {layout.binary_payload}
+        self._relations: dict[int, RelationMessage] = {}
+        self._plans: dict[int, _Plan] = {}
+
+    def describe(self, relation: RelationMessage) -> None:
+        """Record the columns that a relation's following rows have."""
+        self._keep(relation)
+        self._depend_on_schema.discard(relation.oid)
+        if self._schemas is not None and self._may_be_member(relation):
+            self._depend_on_schema.add(relation.oid)
+            self._schemas.note_described(relation.oid)
+
+    def _keep(self, relation: RelationMessage) -> None:
+        if self._relations.get(relation.oid) != relation:
+            self._relations[relation.oid] = relation
+            self._plans.pop(relation.oid, None)
+
+    def decode(
+        self, sort_key: tuple[int, int], row: Insert, *, keys_only: bool = False
+    ) -> WalRow | None:
+        """Return the columns that are read; None for a row that is not the journal's.
+
+        A huge value is not even copied.
+        """
+        max_bytes = _KEY_BYTES if keys_only else self._max_bytes
+        if row.relation == MESSAGES:
+            return self._message(sort_key, row, max_bytes)
+        relation = self._relations[row.relation]
+        if self._schemas is not None and row.relation in self._depend_on_schema:
+            schema = self._schemas.schema_of(relation, sort_key[0])
+            if schema != relation.schema:
+                self._keep(relation := replace(relation, schema=schema))
+        plan = self._plans.get(row.relation) or self._checked_plan(relation)
+        if plan is _FOREIGN:
+            self._foreign.add(row.relation)
+            return None
+        values, size = values_of(row, plan.slots, len(self._columns))
+        if plan.names:
+            values[-2:] = plan.names
+        left_out, message = _NOTHING, row.message
+        if size > max_bytes or type(message) is memoryview:
+            left_out = self._copy_within(values, plan, max_bytes)
+            size = sum(map(len, filter(None, values)))
+        if self._keeps_rows and not (keys_only or left_out) and len(message) <= self._kept_bytes:
+            whole = message if type(message) is bytes else bytes(message)
+            return WalRow(sort_key, plan.types, values, left_out, len(whole), 0, relation, whole)
+        for slot in plan.binary:
+            size -= len(values[slot] or b"") // 2
+        found = WalRow(sort_key, plan.types, values, left_out, size, 0, relation)
+        if left_out and self._keeps_rows and not keys_only:
+            self._abridge(found, row, relation, plan)
+        return found
+
+    def _abridge(self, found: WalRow, row: Insert, relation: RelationMessage, plan: _Plan) -> None:
+        if isinstance(plan.types, str):
+            return
+        width = len(relation.columns)
+        found.abridged = [
+            None
+            if view is None
+            else placeholder(view)
+            if len(view) > self._max_bytes
+            else bytes(view)
+            for view in values_of(row, range(width), width)[0]
+        ]
+        found.size += sum(map(len, filter(None, found.abridged)))
+        values = self._picked(plan, found.abridged)
+        found.stored = TableLookup(self._conn, self._table, relation, plan.types, values)
+
+    def whole(self, row: WalRow) -> WholeRow | None:
+        """Return all columns of a decoded row; None if they were not kept."""
+        if row.relation is None:
+            return None if row.left_out else WholeRow(None, row.values, row.committed_ms)
+        if row.message is None:
+            return WholeRow(row.relation, row.abridged, row.committed_ms) if row.is_stored else None
+        width = len(row.relation.columns)
+        values, _ = values_of(Insert(row.relation.oid, row.message), range(width), width)
+        return WholeRow(row.relation, values, row.committed_ms)
+
+    def pick(self, sort_key: tuple[int, int], row: WholeRow) -> WalRow:
+        """Return the columns that are read, from a row that belonged to the journal."""
+        relation, size = row.relation, sum(map(len, filter(None, row.values)))
+        if relation is None:
+            types = _TEXT.types if self._prefix else "it was a message, and no row"
+            return WalRow(sort_key, types, [*row.values], _NOTHING, size, row.committed_ms)
+        self.describe(relation)
+        plan = self._plans.get(relation.oid) or self._plan(relation)
+        values, types = self._picked(plan, row.values), plan.types
+        left_out: dict[str, int] = {}
+        if not isinstance(types, str):
+            stored = TableLookup(self._conn, self._table, relation, types, values)
+            types = self._fetch_withheld(stored, plan, values, left_out) or types
+        left_out |= self._copy_within(values, plan, self._max_bytes)
+        return WalRow(sort_key, types, values, left_out, size, row.committed_ms, relation)
+
+    def _picked(self, plan: _Plan, whole: Sequence[bytes | None]) -> list[bytes | None]:
+        values: list[bytes | None] = [None] * len(self._columns)
+        for slot, value in zip(plan.slots, whole, strict=True):
+            if slot is not None:
+                values[slot] = value
+        if plan.names:
+            values[-2:] = plan.names
+        return values
+
+    def _fetch_withheld(
+        self, stored: TableLookup, plan: _Plan, values: list[bytes | None], left_out: dict[str, int]
+    ) -> str | None:
+        """Replace each placeholder by its value, or add it to `left_out`; return any problem."""
+        for slot, name in enumerate(self._columns):
+            if (size := withheld_size(values[slot])) is None:
+                continue
+            size = (size - _HEX_PREFIX) // 2 if slot in plan.binary else size
+            if size > self._max_bytes:
+                values[slot], left_out[name] = None, size
+            elif (value := stored.value(slot)) is not None:
+                values[slot] = value
+            else:
+                return f"its {name} was too large to copy, and the table no longer has that value"
+        return None
+
+    def _message(self, sort_key: tuple[int, int], row: Insert, max_bytes: int) -> WalRow | None:
+        content = message_of(row, self._prefix)
+        if content is None:
+            return None
+        if not is_transactional(row):
+            report_loss(_log.warning, LossCause.MESSAGE, prefix=self._table.message_prefix)
+            return None
+        if len(content) > max_bytes:
+            return WalRow(sort_key, _TEXT.types, [None], {MESSAGE: len(content)}, 0)
+        # The server takes only text. These escapes are invalid in JSON, so the event is parked.
+        text = bytes(content).replace(b"\0", rb"\x00")
+        if self._is_utf8:
+            text = text.decode("utf-8", "backslashreplace").encode()
+        return WalRow(sort_key, _TEXT.types, [text], _NOTHING, len(text))
+
+    def _copy_within(self, values: list[Any], plan: _Plan, max_bytes: int) -> dict[str, int]:
+        """Replace each value by a copy, or drop it; return the sizes of the dropped ones."""
+        left_out: dict[str, int] = {}
+        for slot, (name, view) in enumerate(zip(self._columns, values, strict=True)):
+            if view is None:
+                continue
+            size = (len(view) - _HEX_PREFIX) // 2 if slot in plan.binary else len(view)
+            if name in self._ids:
+                fits = size <= self._max_bytes
+                values[slot] = bytes(view) if fits else stand_in_id(view).encode()
+            elif size <= max_bytes:
+                values[slot] = bytes(view)
+            else:
+                values[slot], left_out[name] = None, size
+        return left_out
+
+    def _checked_plan(self, relation: RelationMessage) -> _Plan:
+        if not (self._is_member if self._table.is_pattern else self._is_journal)(relation):
+            self._plans[relation.oid] = _FOREIGN
+            return _FOREIGN
+        return self._plan(relation)
+
+    def _plan(self, relation: RelationMessage) -> _Plan:
+        logged = [name for name, _ in relation.columns]
+        oids = ",".join(str(oid) for _, oid in relation.columns)
+        casts = self._names.statement("cast_types", oids=sql.Literal(f"{{{oids}}}"))
+        logged_types = [name for (name,) in self._conn.execute(casts.encode())]
+        statement = self._names.statement("attributes", oid=sql.Literal(relation.oid)).encode()
+        now = [_Attribute(*row) for row in self._conn.execute(statement)]
+        slots: list[int | None] = [None] * len(logged)
+        types, problem = [], None
+        computed = (SCHEMA, TABLE) if self._table.is_pattern else ()
+        for slot, name in enumerate(self._columns):
+            index = _find(name, logged, now)
+            if index is not None:
+                slots[index] = slot
+            elif name not in computed and not self._may_lack(name, logged, now):
+                had = ", ".join(column.decode(errors="replace") for column in logged)
+                of = (
+                    f"the columns of {table_name(relation)}"
+                    if self._table.is_pattern
+                    else "its columns"
+                )
+                problem = f"when rows were written {of} were {had}, without {name}"
+            absent = "bytea" if name in self._optional else "text"
+            types.append(absent if index is None else logged_types[index])
+        binary = [slot for slot, name in enumerate(types) if name == "bytea"]
+        names = (relation.schema, relation.name) if self._table.is_pattern else ()
+        plan = _Plan(slots, problem or self._payload_problem(types) or tuple(types), binary, names)
+        self._plans[relation.oid] = plan
+        return plan
+
+    def _has_columns(self, relation: RelationMessage) -> list[bool]:
+        """Return for each of the layout's columns whether the relation has it."""
+        logged = {name for name, _ in relation.columns}
+        return [name.encode() in logged for name in self._table.layout.names]
+
+    def _may_be_member(self, relation: RelationMessage) -> bool:
+        return is_table_name(self._table, relation.name) and any(self._has_columns(relation))
+
+    def _is_member(self, relation: RelationMessage) -> bool:
+        has_columns = self._has_columns(relation)
+        if not (any(has_columns) and is_member_name(self._table, relation.schema, relation.name)):
+            if all(has_columns) and self._note_skipped is not None:
+                self._note_skipped(relation.oid)
+            return False
+        if relation.oid in self._foreign:
+            self._foreign.remove(relation.oid)
+            warn_of_renamed(self._table, table_name(relation))
+        return True
+
+    def _may_lack(self, name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> bool:
+        """Whether the column did not exist yet, and is not needed; it may also be a renamed one."""
+        exists = any(column.read_as == name for column in now)
+        if name in self._optional and not exists:
+            return True
+        all_known = set(logged) <= {column.name for column in now}
+        return exists and all_known and name in self._table.layout.addable | self._optional
+
+    def _payload_problem(self, types: Sequence[str]) -> str | None:
+        name, binary = reference(self._table.layout.payload).column, self._table.layout.binary
+        logged = types[self._columns.index(name)]
+        if (logged == "bytea") == binary:
+            return None
+        return f"when rows were written its column {name} had the type {logged}"
+
+    def _is_journal(self, relation: RelationMessage) -> bool:
+        """The slot may have rows of a table that was swapped out, or published by mistake."""
+        statement = self._names.statement("is_published", oid=sql.Literal(relation.oid))
+        had_its_name = table_name(relation) == f"{self._table.schema}.{self._table.table}"
+        return had_its_name or bool(self._conn.execute(statement.encode()).fetchall())
+
+
+def table_name(relation: RelationMessage) -> str:
+    """Return a relation's schema and name, for messages."""
+    return (relation.schema + b"." + relation.name).decode(errors="replace")
+
+
+def _find(name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> int | None:
+    """Return the index of a column in the log: by its name, or by position after a rename."""
+    position = next((i for i, column in enumerate(now) if column.read_as == name), None)
+    encoded = name.encode() if position is None else now[position].name
+    if encoded in logged:
+        return logged.index(encoded)
+    if position is None or position >= len(logged):
+        return None
+    positions = {column.name: i for i, column in enumerate(now)}
+    # A dropped or generated column shifts the positions after it, by an unknown number.
+    unshifted = all(column.is_logged for column in now[:position]) and all(
+        positions.get(other, i) == i for i, other in enumerate(logged)
+    )
+    return position if unshifted else None

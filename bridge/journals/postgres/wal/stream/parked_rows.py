@@ -1,0 +1,179 @@
+"""Keep whole rows for the copies of parked events, and make events of them again.
+
+A copy goes through the same decoder as a row of the WAL, so a replay obeys the present `columns`
+and follows a renamed column. Each query has its own connection: the reader may be prefetching.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from typing import Any
+
+from psycopg import Connection, sql
+
+from bridge.core.model.rows import JournalRow, Original, original_of
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.read_queries import ReadQueries
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import event_columns, journal_source
+from bridge.journals.postgres.wal.slot import WalNames, reader_of
+from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
+from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow, WholeRow
+from bridge.journals.postgres.wal.stream.pgoutput import RelationMessage
+from bridge.journals.shared.log.parked_rows import (
+    BACKFILL_BYTES,
+    as_bytes,
+    as_string,
+    event_ids,
+    remapped,
+    unfit,
+)
+
+__all__ = ["WalOriginals", "count_deleted", "logged_originals"]
+
+_FILE = "parked_rows"
+_FORMAT = "postgresql-1"
+"""The version of an `Original`. A copy with another one is replayed as it was mapped."""
+
+
+def logged_originals(
+    decoder: Decoder, found: Sequence[WalRow], events: Sequence[JournalRow]
+) -> Mapping[int, Original]:
+    """Return the originals of some numbered events of a page, whose rows are `found`."""
+    by_sort_key: dict[object, WalRow] = {row.sort_key: row for row in found}
+    rows = {one.sequence_nr: decoder.whole(by_sort_key[one.place[:2]]) for one in events}
+    return {number: _encoded(row) for number, row in rows.items() if row is not None}
+
+
+def count_deleted(conn: Connection[Any], table: JournalTable, after: int) -> int:
+    """Count the rows of the backfill with a number above `after` that it would not find."""
+    parts = {"source": journal_source(table), "after": sql.Literal(after)}
+    [(count,)] = conn.execute(compose(_FILE, "count_deleted", **_listing(table), **parts).encode())
+    return int(count)
+
+
+def _listing(table: JournalTable) -> dict[str, sql.Composable]:
+    app, journal = map(sql.Literal, reader_of(table))
+    return {"app": app, "journal": journal, "before": sql.Identifier(table.home, BEFORE_TABLE)}
+
+
+class WalOriginals:
+    """The queries for the originals of one journal; any thread may use it."""
+
+    def __init__(self, url: str, label: str, names: WalNames, limits: PageLimits) -> None:
+        self._url = url
+        self._label = label
+        self._names = names
+        self._table = names.table
+        self._limits = limits
+        self._list = _listing(names.table)
+
+    def count_listed(self, conn: Connection[Any], after: int, last: int) -> int:
+        """Count the rows of the backfill with a number above `after`, up to `last`."""
+        bounds = {"after": sql.Literal(after), "last": sql.Literal(last)}
+        [(count,)] = conn.execute(compose(_FILE, "count_listed", **self._list, **bounds).encode())
+        return int(count)
+
+    def of_backfill(self, events: Sequence[JournalRow]) -> Mapping[int, Original]:
+        """Return the originals of those events of the backfill whose rows are still there."""
+        table = self._table
+        with self._connection() as conn:
+            return {
+                number: _encoded(row)
+                for schema, name in table.members or [(table.schema, table.table)]
+                for number, row in self._listed_rows(conn, schema, name, events)
+            }
+
+    def remap(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
+        """Return an event for each copy, by the present `columns` if the copy has its original."""
+        originals = (_decoded(original_of(copy)) for copy in copies)
+        rows = {at: row for at, row in enumerate(originals) if row is not None}
+        if not rows:
+            return copies
+        events, table, limits = list(copies), self._table, self._limits
+        with self._connection() as conn:
+            decoder = Decoder(conn, table, self._names, limits.event)
+            queries = ReadQueries(table, limits).on(conn)
+            converter = WalRowConverter(conn, table, self._names, queries, limits)
+            for at, row in rows.items():
+                events[at] = _remapped(copies[at], converter, decoder.pick((0, at), row))
+        return events
+
+    def _listed_rows(
+        self, conn: Connection[Any], schema: str, name: str, events: Sequence[JournalRow]
+    ) -> Iterator[tuple[int, WholeRow]]:
+        table = sql.Identifier(schema, name)
+        described = compose(_FILE, "columns", table_text=sql.Literal(table.as_string(None)))
+        if not (found := conn.execute(described.encode()).fetchall()):
+            return
+        columns = tuple((logged, type_oid) for _, _, logged, type_oid in found)
+        relation = RelationMessage(found[0][0], columns, schema.encode(), name.encode())
+        quoted = [sql.Identifier(column) for _, column, _, _ in found]
+        mapped = event_columns(self._table, "raw")
+        statement = compose(
+            _FILE,
+            "listed_rows",
+            **self._list,
+            printed=sql.SQL(", ").join(
+                sql.SQL(compose(_FILE, "printed", column=c)) for c in quoted
+            ),
+            columns=sql.SQL(", ").join(quoted),
+            schema=sql.Literal(schema),
+            member=sql.Literal(name),
+            table=table,
+            event_key=sql.SQL(mapped["event_key"]),
+            wanted=self._has_id_of(sql.SQL(mapped["event_id"]), events),
+            numbers=sql.Literal([one.sequence_nr for one in events]),
+            max_bytes=sql.Literal(BACKFILL_BYTES),
+        )
+        times = {one.sequence_nr: one.timestamp_ms for one in events}
+        for number, values in conn.execute(statement.encode(), binary=True):
+            yield number, WholeRow(relation, values, times[number])
+
+    def _has_id_of(self, event_id: sql.SQL, events: Sequence[JournalRow]) -> sql.Composable:
+        """Return a cheap condition that holds for the events' rows."""
+        if not (ids := event_ids(self._table.layout, events)):
+            return sql.SQL("true")
+        return sql.SQL("{} = ANY ({}::text[])").format(event_id, sql.Literal(ids))
+
+    @contextmanager
+    def _connection(self) -> Iterator[Connection[Any]]:
+        with (
+            database_errors(f"mapping parked rows of journal {self._table.display_name}"),
+            closing(connect(self._url, f"{self._label} parked", unfiltered=True)) as conn,
+        ):
+            yield conn
+
+
+def _remapped(copy: JournalRow, converter: WalRowConverter, row: WalRow) -> JournalRow:
+    try:
+        events, _ = converter.rows([row], copy.sequence_nr)
+    except UnfitRowsError as e:
+        return unfit(copy, e.problem)
+    return remapped(copy, events)
+
+
+def _encoded(row: WholeRow) -> Original:
+    values = [None if value is None else as_string(value) for value in row.values]
+    original = {"format": _FORMAT, "committed_ms": row.committed_ms, "values": values}
+    if (relation := row.relation) is None:
+        return original
+    return original | {
+        "oid": relation.oid,
+        "schema": as_string(relation.schema),
+        "table": as_string(relation.name),
+        "columns": [[as_string(name), type_oid] for name, type_oid in relation.columns],
+    }
+
+
+def _decoded(original: Original | None) -> WholeRow | None:
+    if original is None or original.get("format") != _FORMAT:
+        return None
+    relation = None
+    if "oid" in original:
+        columns = tuple((as_bytes(name), type_oid) for name, type_oid in original["columns"])
+        names = as_bytes(original["schema"]), as_bytes(original["table"])
+        relation = RelationMessage(original["oid"], columns, *names)
+    values = [None if value is None else as_bytes(value) for value in original["values"]]
+    return WholeRow(relation, values, original["committed_ms"])

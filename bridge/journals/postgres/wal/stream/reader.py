@@ -1,0 +1,266 @@
+"""Read pages of the rows that were committed after an LSN.
+
+The server spills a large transaction to its own disk and sends it after the commit; the relay holds
+at most one page of it.
+"""
+
+import time
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+from itertools import accumulate
+from threading import Event
+from typing import NamedTuple
+
+from bridge.core.model.positions import WalPosition
+from bridge.errors import UnavailableError
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.wal.stream.connection import WalStream
+from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.stream.pgoutput import (
+    MESSAGES,
+    Begin,
+    Commit,
+    Insert,
+    Keepalive,
+    Message,
+    RelationMessage,
+    is_transactional,
+)
+
+__all__ = ["WalPage", "WalReader"]
+
+READ_S = 0.5
+"""How long to wait for rows while the server decodes the WAL of other tables."""
+
+HELD_S = 0.02
+"""How long to keep filling a page that has rows, once the server is silent."""
+
+SILENCE_S = 0.02
+"""How long the server may be silent before its position is requested."""
+
+BACKLOG_ROWS = 200
+"""A page with so many rows is part of a backlog, which is read in bursts."""
+
+PASSED_ROWS = 1_000
+"""Rows held while seeking. The process would keep the memory of larger blocks after freeing it."""
+
+BURST_S = 0.001
+"""Pause between two bursts. Waking up for each row would cost more than decoding it."""
+
+
+class WalPage(NamedTuple):
+    """Rows, the position after them, and whether that is the requested LSN."""
+
+    rows: list[WalRow]
+    end: WalPosition
+    reached: bool
+
+
+class WalReader:
+    """Reads forward from a position; used by one thread at a time.
+
+    Args:
+        open_stream: opens a stream at an LSN.
+        make_durable: makes the server flush its WAL.
+        keys_only: leave out long values.
+    """
+
+    def __init__(
+        self,
+        open_stream: Callable[[int], WalStream],
+        decoder: Decoder,
+        limits: PageLimits,
+        make_durable: Callable[[], object],
+        *,
+        keys_only: bool = False,
+    ) -> None:
+        self._open = open_stream
+        self._decoder = decoder
+        self._limits = limits
+        self._make_durable = make_durable
+        self._keys_only = keys_only
+        self._stream: WalStream | None = None
+        self._end = (0, 0)  # the fields of a `WalPosition`, which is slow to create
+        self._commit = self._number = self._committed_ms = 0
+        self._buffer: list[WalRow] = []
+        self._stopped = Event()
+
+    def begin(
+        self,
+        position: WalPosition,
+        earlier: int,
+        take_passed: Callable[[list[WalRow]], None] = lambda _: None,
+        *,
+        keys_only: bool = True,
+    ) -> None:
+        """Seek to a position.
+
+        Args:
+            take_passed: gets the keys committed between `earlier` and it, in blocks, oldest first.
+            keys_only: otherwise it gets whole rows, one at a time.
+        """
+        self.close()
+        self._stopped.clear()
+        self._stream = self._open(min(earlier, position.lsn))
+        self._end, passed = (position.lsn, position.rows), list[WalRow]()
+        target = position.lsn + (position.rows > 0)
+        reached = False
+        while not reached:
+            message = self._next(self._stream)
+            match message:
+                case Insert() if is_transactional(message):
+                    sort_key = self._commit, self._number + 1
+                    if position.took(sort_key):
+                        self._number += 1
+                        if row := self._decoder.decode(sort_key, message, keys_only=keys_only):
+                            passed.append(row)
+                        if len(passed) == PASSED_ROWS or not keys_only:
+                            take_passed(passed)
+                            passed = []
+                    else:
+                        self._add(message)
+                        reached = True
+                case Begin(lsn) | Commit(lsn) | Keepalive(lsn):
+                    reached = lsn >= target
+        take_passed(passed)
+
+    def read(self, until: int) -> WalPage:
+        """Return the next page of the rows committed before `until`, a flushed LSN."""
+        if self._stream is None:
+            raise UnavailableError(
+                "the write-ahead log is not being read",
+                "the relay reconnects",
+                code="database-unavailable",
+            )
+        self._stream.reply(self._end[0])
+        self._collect(self._stream, until)
+        sizes = list(accumulate([row.size for row in self._buffer[: self._limits.max_rows]]))
+        count = max(1, bisect_right(sizes, self._limits.max_bytes))
+        found, self._buffer = self._buffer[:count], self._buffer[count:]
+        if self._buffer:
+            return WalPage(found, WalPosition(*found[-1].sort_key), reached=False)
+        end = WalPosition(*self._end)
+        return WalPage(found, end, reached=end.lsn >= until)
+
+    def await_row(
+        self, limit_s: float, wakeup: int, has_changed: Callable[[], bool], period_s: float
+    ) -> int | None:
+        """Wait for a row as `Page.wait` does, and return the LSN for `read` that includes it.
+
+        Args:
+            has_changed: ends the wait. The log omits a change of the tables, but its end moves.
+                So this is asked after other transactions, at most once in `period_s`.
+        """
+        stream, asked_end, asked_at = self._stream, self._end, time.monotonic()
+        deadline = asked_at + limit_s
+        while stream is not None and not self._buffer:
+            due = deadline if self._end == asked_end else min(deadline, asked_at + period_s)
+            left_s = due - time.monotonic()
+            if left_s <= 0 or (message := stream.next(left_s, wakeup)) is None:
+                asked_end, asked_at = self._end, time.monotonic()
+                if not due <= asked_at < deadline or has_changed():
+                    return None
+            elif type(message) is Insert:
+                self._add(message)
+            else:
+                self._take(stream, message)
+        return self._commit + 1
+
+    def confirm(self, lsn: int) -> None:
+        """Advance the stream's copy of the slot; only to what `FlushLimit` has just allowed."""
+        if self._stream is not None:
+            self._stream.confirm(lsn, self._end[0])
+
+    def put_back(self, rows: Sequence[WalRow]) -> None:
+        """Return the last rows of a page, to be the first of the next."""
+        self._buffer[:0] = rows
+
+    def stop(self) -> None:
+        """Make another thread's running call fail soon."""
+        self._stopped.set()
+
+    def close(self) -> None:
+        if self._stream is not None:
+            self._stream.close()
+        self._stream = None
+        self._buffer.clear()
+        self._commit = self._number = 0
+
+    def _collect(self, stream: WalStream, until: int) -> None:
+        """Buffer rows until a page is full, `until` is reached, or the time is up."""
+        began, forced = time.monotonic(), False
+        buffer, max_rows = self._buffer, self._limits.max_rows
+        room = self._limits.max_bytes - sum(row.size for row in buffer)
+        while room >= 0 and len(buffer) <= max_rows:
+            message = stream.next(0.0) or self._await(stream, until)
+            if type(message) is Insert and (row := self._add(message)):
+                room -= row.size
+                del message, row  # frees a large one before the next arrives
+                continue
+            if message is not None:
+                self._take(stream, message)
+                if time.monotonic() > began + READ_S and (not buffer or type(message) is Insert):
+                    return  # other tables' rows are sent too, and before version 15 empty commits
+                continue
+            reached = self._end[0] >= until
+            if reached or time.monotonic() >= began + (HELD_S if buffer else READ_S):
+                return
+            self._require_not_stopped()
+            if not forced:  # the last WAL record before that LSN may be only partly flushed
+                self._make_durable()
+                forced = True
+            stream.request_reply(self._end[0])
+
+    def _await(self, stream: WalStream, until: int) -> Message | None:
+        """Wait briefly for a message, unless `until` is reached."""
+        if self._end[0] >= until:
+            return None
+        if len(self._buffer) >= BACKLOG_ROWS:
+            time.sleep(BURST_S)
+        return stream.next(SILENCE_S)
+
+    def _next(self, stream: WalStream) -> Message:
+        while True:
+            self._require_not_stopped()
+            message = stream.next(SILENCE_S)
+            if message is None:
+                stream.request_reply(self._end[0])
+                continue
+            self._take(stream, message)
+            return message
+
+    def _take(self, stream: WalStream, message: Message) -> None:
+        if type(message) is Begin:
+            self._commit, self._number, self._committed_ms = message.lsn, 0, message.time_ms
+        elif type(message) is Commit:
+            self._reach((message.lsn, 0))
+        elif type(message) is Keepalive:
+            self._reach((message.lsn, 0))
+            stream.reply(message.lsn, requested=message.requests_reply)
+        elif type(message) is RelationMessage:
+            self._decoder.describe(message)
+
+    def _add(self, row: Insert) -> WalRow | None:
+        """Count the next row of the transaction, and buffer it if it is the journal's."""
+        counts = row.relation != MESSAGES or is_transactional(row)
+        self._number += counts
+        sort_key = self._commit, self._number
+        logged = self._decoder.decode(sort_key, row, keys_only=self._keys_only)
+        if logged is not None:
+            logged.committed_ms = self._committed_ms
+            self._buffer.append(logged)
+        if counts:
+            self._reach(sort_key)
+        return logged
+
+    def _reach(self, end: tuple[int, int]) -> None:
+        if end > self._end:  # noqa: PLR1730 - `max` takes three times as long
+            self._end = end
+
+    def _require_not_stopped(self) -> None:
+        if self._stopped.is_set():
+            raise UnavailableError(
+                "the reading of the write-ahead log was interrupted",
+                "try again",
+                code="database-unavailable",
+            )

@@ -1,0 +1,1 @@
+"""Select a layout's columns, and convert rows to events."""

@@ -1,0 +1,165 @@
+"""Purge an outbox: advance a reader's checkpoint, and find the rows to delete."""
+
+import hashlib
+import time
+from abc import abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.rows import RowKey
+from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
+from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.shared.state import SqlState
+from bridge.journals.shared.trigger.purged_keys import appended, keys_in
+from bridge.journals.shared.trigger.renumbering import Renumbering
+
+__all__ = ["PURGE_ROWS", "PurgeScan", "ScanningOutbox", "SqlOutbox", "released_positions"]
+
+
+PURGE_ROWS = 2_000
+"""Rows deleted by one transaction, which then takes some tens of milliseconds."""
+
+
+Released = TypeVar("Released")
+Key = TypeVar("Key")
+
+
+class SqlOutbox(LazyConnection[Handle]):
+    """The checkpoint handling of the `Outbox` port; a subclass deletes the rows.
+
+    Args:
+        retention_ms: how long published rows are kept.
+        kept: published rows that stay beyond that. Tests use it to stop a purge at a chosen row.
+    """
+
+    def __init__(self, state: SqlState[Handle], retention_ms: int, kept: int) -> None:
+        self._state = state
+        self._witness = Witness(state)
+        self._retention_ms = retention_ms
+        self._kept = kept
+        self._system: str | None = None
+
+    @abstractmethod
+    def _run(self, conn: Handle, statement: str, /, **params: object) -> Sequence[Any]:
+        """Execute a statement of the backend's `outbox.sql`, and return its rows."""
+
+    def checkpoint(self) -> PurgeCheckpoint | None:
+        with self._session() as conn:
+            enough = self._run(conn, "row_after", rows=self._kept)
+            return self._state.checkpoint(conn) if enough else None
+
+    def purged_keys(self) -> list[RowKey]:
+        """Return the keys of the events that were purged last, oldest first."""
+        with self._session() as conn:
+            return keys_in(dict(self._run(conn, "all_keys")))
+
+    def is_registered(self) -> bool:
+        """Return whether this reader has a checkpoint, as it does once it has read the outbox."""
+        with self._session() as conn:
+            return self._state.checkpoint(conn) is not None
+
+    def renumbering(self) -> Renumbering | None:
+        """Return what `renumber` has stored for this reader."""
+        with self._session() as conn:
+            found = self._run(conn, "read_keys", key=self._renumbering_key)
+        return Renumbering.parse(found[0][0]) if found else None
+
+    def renumber(self, numbers: Renumbering) -> None:
+        """Store the numbers with the outbox's own state, so that any app's uninstall drops them."""
+        with self._session() as conn, self._state.locked(conn):
+            self._run(conn, "write_keys", key=self._renumbering_key, value=numbers.text)
+
+    @property
+    def _renumbering_key(self) -> str:
+        return f"numbers {hashlib.sha256('/'.join(self._state.relay).encode()).hexdigest()[:32]}"
+
+    def release(
+        self, checkpoint: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity], /
+    ) -> None:
+        released = self._state.released_at(cursor.position)
+        if released is None:
+            return  # during the backfill, a row without a copy counts as unpublished
+        with self._session() as conn:
+            self._system = self._witness.establish(conn, cursor.identity).system
+            now_ms = time.time_ns() // 1_000_000
+            advanced = checkpoint.advanced(released, parked, now_ms, self._retention_ms)
+            if advanced != checkpoint:
+                self._state.advance(conn, checkpoint, advanced)
+
+    def _keep_keys(self, conn: Handle, keys: Sequence[RowKey]) -> None:
+        """Record the keys of the deleted rows, in the deleting transaction and in their order."""
+
+        def stored(key: str) -> str | None:
+            return next((value for (value,) in self._run(conn, "read_keys", key=key)), None)
+
+        for key, value in appended(stored, keys).items() if keys else ():
+            self._run(conn, "write_keys", key=key, value=value)
+
+    def _released(self, conn: Handle) -> tuple[list[str], frozenset[ParkedRange]]:
+        """Return each reader's released position, and the parked events that must stay.
+
+        Call it under the table's lock.
+        """
+        found = self._state.all_checkpoints(conn)
+        parked = frozenset(events for one in found for events in one.waiting)
+        return released_positions(found, self._system), parked
+
+
+@dataclass
+class PurgeScan(Generic[Released, Key]):
+    """A scan of the outbox, from its oldest row to the newest one that can be deleted.
+
+    Attributes:
+        released, waiting: the position that all readers have released, and the parked events.
+        last: sort key of the newest row that can be deleted.
+        after: sort key up to which rows have been scanned.
+    """
+
+    released: Released
+    waiting: frozenset[ParkedRange]
+    last: Key
+    after: Key
+
+
+class ScanningOutbox(SqlOutbox[Handle], Generic[Handle, Released, Key]):
+    """An outbox in which rows can become visible below a sort key that a scan has passed."""
+
+    _beginning: Key
+    _scan: PurgeScan[Released, Key] | None = None
+
+    @abstractmethod
+    def _released_by_all(self, positions: Sequence[str], /) -> Released:
+        """Decode the readers' released positions, and return the part that they share."""
+
+    @abstractmethod
+    def _newest_to_go(self, conn: Handle, released: Released, /) -> Key | None:
+        """Return the sort key of the newest row that can be deleted."""
+
+    @abstractmethod
+    def _resume_from(self, scan: PurgeScan[Released, Key], /) -> Key:
+        """Return where the scan after this one starts; only parked rows are left before that."""
+
+    def _next_scan(self, conn: Handle) -> PurgeScan[Released, Key] | None:
+        """Return the scan to continue; None if no row can be deleted."""
+        positions, waiting = self._released(conn)
+        if not positions:
+            return None
+        released, before = self._released_by_all(positions), self._scan
+        if before is None or (before.released, before.waiting) != (released, waiting):
+            last = self._newest_to_go(conn, released)
+            if last is None:
+                return None
+            self._scan = PurgeScan(released, waiting, last, self._beginning)
+            if before is not None and before.waiting == waiting:
+                self._scan.after = self._resume_from(before)
+        return self._scan
+
+
+def released_positions(checkpoints: Sequence[PurgeCheckpoint], system: str | None) -> list[str]:
+    """Return each reader's released position in this database; none if one needs every row."""
+    positions = [one.released for one in checkpoints if one.released and one.system == system]
+    return positions if len(positions) == len(checkpoints) else []

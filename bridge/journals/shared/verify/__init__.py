@@ -1,0 +1,1 @@
+"""The parts that the backends' sources for `bridge verify` share."""
