@@ -6,14 +6,16 @@ from typing import TYPE_CHECKING, TextIO
 
 import click
 
-from bridge.cli.confirmation import (
+from bridge.cli.options import (
     UNCHANGED,
     confirm,
     dry_run_option,
+    journal_option,
+    journals_option,
+    json_option,
     require_terminal,
     yes_option,
 )
-from bridge.cli.options import journal_option, journals_option, json_option
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import SetupError

@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from bridge.cli.confirmation import (
+from bridge.cli.options import (
     UNCHANGED,
     confirm,
     dry_run_option,
     if_unknown_option,
+    journal_option,
+    json_option,
     require_terminal,
     yes_option,
 )
-from bridge.cli.options import journal_option, json_option
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
 

@@ -4,8 +4,7 @@ from collections.abc import Sequence
 
 import click
 
-from bridge.cli.confirmation import dry_run_option
-from bridge.cli.options import journal_option, relay_role_option
+from bridge.cli.options import dry_run_option, journal_option, relay_role_option
 from bridge.cli.state import CliState, pass_state
 
 __all__ = ["init", "uninstall"]

@@ -1,16 +1,19 @@
 """Progress output on standard error."""
 
+import asyncio
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Self
 
 import click
 
-__all__ = ["ProgressLine", "StepProgress", "progress_bar"]
+__all__ = ["ProgressLine", "StepProgress", "progress_bar", "show_catching_up"]
 
 _REDRAW_S = 0.1
 _STEP_LINE_S = 10.0
+
+_MEASURE_EVERY_S = 0.5
 
 
 class ProgressLine:
@@ -70,3 +73,14 @@ def progress_bar(name: str, done: int, total: int, elapsed_s: float) -> str:
 
     known = total if done <= total else 0
     return tqdm.format_meter(done, known, elapsed_s, prefix=name, ascii=True, unit="")
+
+
+async def show_catching_up(lag: Callable[[], Awaitable[int]]) -> None:
+    """Show how much of the first measured lag is gone, until all of it is."""
+    with StepProgress() as progress:
+        total = left = await lag()
+        while left > 0:
+            total = max(total, left)
+            progress.step("catching up", total - left, total)
+            await asyncio.sleep(_MEASURE_EVERY_S)
+            left = await lag()

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.catching_up import show_catching_up
 from bridge.cli.lifecycle_log import log_start, logged_end
+from bridge.cli.progress import show_catching_up
 from bridge.cli.signals import StopRequest
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import BridgeError

@@ -10,10 +10,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 import click
 
-from bridge.cli.catching_up import show_catching_up
-from bridge.cli.confirmation import confirm, require_terminal, yes_option
-from bridge.cli.options import json_option
-from bridge.cli.progress import StepProgress
+from bridge.cli.options import confirm, json_option, require_terminal, yes_option
+from bridge.cli.progress import StepProgress, show_catching_up
 from bridge.cli.signals import cancelled_by_sigterm
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError

@@ -7,8 +7,7 @@ from typing import Any
 
 import click
 
-from bridge.cli.confirmation import dry_run_option
-from bridge.cli.options import journal_option, json_option
+from bridge.cli.options import dry_run_option, journal_option, json_option
 from bridge.cli.progress import StepProgress
 from bridge.cli.signals import DeferredInterrupt
 from bridge.cli.state import CliState, pass_state

@@ -2,8 +2,7 @@
 
 import click
 
-from bridge.cli.confirmation import UNCHANGED, dry_run_option
-from bridge.cli.options import journal_option, journals_option
+from bridge.cli.options import UNCHANGED, dry_run_option, journal_option, journals_option
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import BridgeError
