@@ -21,8 +21,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     Applications can keep writing meanwhile.
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
-    from bridge.ops.install import install_journal, replace_purged_start  # noqa: PLC0415 - slow
-    from bridge.ops.placement import placement  # noqa: PLC0415 - slow
+    from bridge.ops.install import install_journal, placement, replace_purged_start  # noqa: PLC0415
 
     name = state.journal(journal)
     installer = open_installer(state.config, name)

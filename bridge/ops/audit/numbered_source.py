@@ -18,8 +18,8 @@ from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, VerifyS
 from bridge.journals.shared.verify.digests import RowContent
 from bridge.ops.audit.event_numbers import EventIdentity, EventNumbers
 from bridge.ops.audit.journal_rows import rows_from
-from bridge.ops.audit.journal_topics import journal_topics
 from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.audit.topics import journal_topics
 from bridge.ops.context import JournalContext
 
 __all__ = ["NumberedSource"]

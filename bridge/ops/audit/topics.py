@@ -1,23 +1,34 @@
-"""Read the committed records of topics up to fixed offsets."""
+"""Find a journal's topics, and read their committed records up to fixed offsets."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
 from bridge.envelope.digest import content_digest
 from bridge.envelope.headers import FORMAT_HEADER
 from bridge.envelope.placed_headers import own_headers
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify.digests import RecordContent, record_content
+from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
 from bridge.ops.audit.progress import ProgressCallback, no_progress
+from bridge.ops.context import JournalContext
 
-__all__ = ["TopicRecord", "read_messages", "read_records", "record_of"]
+__all__ = [
+    "TopicRecord",
+    "are_topics_known",
+    "journal_topics",
+    "read_messages",
+    "read_records",
+    "record_of",
+]
 
 
 STALLED_S = 60.0
@@ -175,3 +186,27 @@ def _number(
     if event_id != b"%b/%d" % (key, int(sequence)):
         return None, "ce_id does not match the key and ce_sequence"
     return int(sequence), None
+
+
+def journal_topics(context: JournalContext, named: Collection[str] | None = None) -> list[str]:
+    """Return the existing topics that may hold a journal's events.
+
+    Where a poller's topic names match the whole cluster, these are the ones that its cursors list.
+
+    Args:
+        named: the topics that its cursors may lack; None if they are unknown.
+    """
+    names = context.names
+    found = possible_tag_topics(context.topics, names, f"{context.config.app}--")
+    if not names.is_known_by_use_alone:
+        return found
+    cursors = [one.cursor for one in context.cursors()]
+    if named is None and not are_topics_known(context.config, cursors):
+        return found
+    used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
+    return [name for name in found if name in used]
+
+
+def are_topics_known(config: Config, cursors: Sequence[Cursor]) -> bool:
+    """Return whether the cursors list every topic in use. Those that replace lost ones do not."""
+    return len(cursors) == config.relay.shards and not any(one.resharding for one in cursors)

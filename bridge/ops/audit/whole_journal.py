@@ -25,8 +25,8 @@ from bridge.core.relay.resharding import unfinished
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.verify import Numbers, VerifySource
-from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.journal_rows import STALL_PAUSE_S, all_pages
+from bridge.ops.audit.sources import open_current_source
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.relay.shard.prefetching_journal import PrefetchingJournal

@@ -11,6 +11,7 @@ from typing import TypeVar
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import (
+    DEDUPE_WINDOW_OFFSETS,
     EntityKey,
     IncomingEvent,
     PartitionKey,
@@ -18,6 +19,7 @@ from bridge.core.projection.offsets import (
 )
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError, OperatorError, UnavailableError
+from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
@@ -25,12 +27,11 @@ from bridge.logs import get_logger
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.context import JournalContext
 from bridge.ops.projection.journal_cut import JournalCut
-from bridge.ops.projection.replays import JournalReplays
 from bridge.ops.projection.spool import EventSpool
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, new_mark
 from bridge.projections.repairs import Repairs
-from bridge.projections.replays import read_replays
+from bridge.projections.replays import Replays, read_replays
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import PartitionStart
@@ -189,3 +190,43 @@ class Rebuild:
 async def _pause(ms: float) -> bool:
     await asyncio.sleep(ms / 1000)
     return False
+
+
+class JournalReplays:
+    """The `ReplayRule` of a rebuild: judges an event as its record, if that is retained.
+
+    Args:
+        logs: the partitions, as they were before their records were read into `spool`.
+    """
+
+    def __init__(
+        self, replays: Replays, logs: Mapping[PartitionId, LogRange], spool: EventSpool
+    ) -> None:
+        self._replays = replays
+        self._spool = spool
+        with_loss = {tp[0] for tp, log in logs.items() if log.start > replays.below.get(tp, 0)}
+        # Every record that is gone from these topics had been passed.
+        self._intact = {topic for topic, _ in replays.below} - with_loss
+        self._with_expired_entities = {
+            topic
+            for (topic, _), one in replays.reached.items()
+            if one.offset > DEDUPE_WINDOW_OFFSETS
+        }
+
+    def covers(self, topic: str, partition: int, offset: int) -> bool:  # noqa: ARG002
+        return True
+
+    def had_passed(
+        self,
+        topic: str,
+        partition: int,
+        event: IncomingEvent,
+        head: int | None,
+    ) -> bool:
+        if record := self._spool.earlier_record((event.key.entity, event.sequence_nr), topic):
+            partition, offset, late = record
+            recorded = event._replace(offset=offset, late=bool(late))
+            return self._replays.had_passed(topic, partition, recorded, head)
+        if topic in self._with_expired_entities and (head is None or topic in self._intact):
+            return True
+        return head is not None and event.sequence_nr <= head

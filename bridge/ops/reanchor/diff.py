@@ -28,12 +28,11 @@ from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers
 from bridge.ops.audit.journal_rows import id_column, rows_from
-from bridge.ops.audit.journal_topics import are_topics_known, journal_topics
 from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import read_records
+from bridge.ops.audit.topics import are_topics_known, journal_topics, read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.compaction import SupersededEvents
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords

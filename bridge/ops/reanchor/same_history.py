@@ -21,9 +21,8 @@ from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.audit.journal_topics import journal_topics
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import TopicRecord, read_records
+from bridge.ops.audit.topics import TopicRecord, journal_topics, read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.ops.reanchor.seal import seal_of

@@ -15,8 +15,8 @@ from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
 from bridge.ops.audit.event_numbers import EventNumbers
 from bridge.ops.audit.journal_rows import rows_from
-from bridge.ops.audit.journal_topics import journal_topics
 from bridge.ops.audit.progress import ProgressCallback
+from bridge.ops.audit.topics import journal_topics
 from bridge.ops.context import JournalContext
 
 __all__ = ["LoggedRows"]

@@ -15,8 +15,8 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.current_source import open_current_source
 from bridge.ops.audit.placement import grown_topics
+from bridge.ops.audit.sources import open_current_source
 from bridge.ops.context import JournalContext
 from bridge.ops.verify.report import FindingKind
 from bridge.retry import attempts

@@ -13,9 +13,10 @@ from ruamel.yaml import YAML
 from bridge import writer
 from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError
-from bridge.ops.audit import current_source, whole_journal
+from bridge.ops.audit import sources, whole_journal
 from bridge.ops.context import JournalContext
-from bridge.ops.projection import catching_up, journal_cut
+from bridge.ops.projection import journal_cut
+from bridge.ops.projection.status import CatchUp
 from bridge.projections import Event, OutageError, SqlStore
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.purging import purge_all
@@ -327,7 +328,7 @@ def test_a_rebuild_goes_on_if_the_slot_passes_its_cursor(
 ) -> None:
     site.shop.configure(journal={"layout": "bridge", "ordering": "wal"})
     _published(site)
-    original, more = current_source.open_source, [("a", 3)]
+    original, more = sources.open_source, [("a", 3)]
 
     def overtaken(context: JournalContext, *arguments: Any, **options: Any) -> Any:
         if more:
@@ -338,7 +339,7 @@ def test_a_rebuild_goes_on_if_the_slot_passes_its_cursor(
             site.shop.execute(ADVANCE.format(found.cursor.position.lsn))
         return original(context, *arguments, **options)
 
-    monkeypatch.setattr(current_source, "open_source", overtaken)
+    monkeypatch.setattr(sources, "open_source", overtaken)
     site.rebuild()
     assert sorted(keys(site.applied)) == sorted(_SIX)
     site.catch_up()
@@ -406,16 +407,16 @@ def test_waiting_ends_at_an_event_that_has_stopped_the_workers(
 ) -> None:
     _published(site)
     site.fails.add(("b", 2))
-    lag = catching_up.CatchUp.lag
+    lag = CatchUp.lag
 
-    async def after_the_worker_has_failed(self: catching_up.CatchUp) -> int:
+    async def after_the_worker_has_failed(self: CatchUp) -> int:
         with pytest.raises(OperatorError):
             await asyncio.to_thread(site.catch_up)
-        monkeypatch.setattr(catching_up.CatchUp, "lag", lag)
+        monkeypatch.setattr(CatchUp, "lag", lag)
         return await lag(self)
 
-    monkeypatch.setattr(catching_up.CatchUp, "lag", after_the_worker_has_failed)
-    monkeypatch.setattr(catching_up, "_ABANDONED_CHECKS", 2)
+    monkeypatch.setattr(CatchUp, "lag", after_the_worker_has_failed)
+    monkeypatch.setattr("bridge.ops.projection.status._ABANDONED_CHECKS", 2)
     said = site.run("projection", "reset", TARGET, "--yes", "--wait", code=6).err
     named, error = (line for line in said.splitlines() if "is blocked by offset" in line)
     assert "ValueError" in named

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from bridge.core.projection import offsets
-from bridge.ops.projection import replays as journal_replays
+from bridge.ops.projection import rebuild
 from bridge.projections import Event, SqlStore, replays
 from tests.ops.projection.site import TARGET, Site
 from tests.projections.shop import soon
@@ -109,7 +109,7 @@ def test_the_journals_events_of_expired_entities_are_replays(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(offsets, "_SWEEP_OFFSETS", 1)
-    for module in (offsets, replays, journal_replays):
+    for module in (offsets, replays, rebuild):
         monkeypatch.setattr(module, "DEDUPE_WINDOW_OFFSETS", 2)
     site.shop.configure(topics={"partitions": 1})
     box = _Mailbox(site)
