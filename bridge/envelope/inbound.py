@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, cast
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.headers import FORMAT_HEADER, LATE_HEADER, is_own_header
-from bridge.envelope.placed_headers import own_headers
+from bridge.envelope.user_headers import own_headers
 
 __all__ = ["Event", "InboundRecord", "MalformedRecordError", "decode"]
 

@@ -1,19 +1,31 @@
-"""The note in the parked topic that lists the events which an automatic re-anchoring found lost."""
+"""The notes in the parked topic that list, report and acknowledge lost events."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from bridge.core.model.losses import LossCause, Losses
 from bridge.errors import OperatorError
 
-__all__ = ["MAX_LISTED", "LostEvent", "LostEvents"]
+__all__ = [
+    "MAX_LISTED",
+    "LostEvent",
+    "LostEvents",
+    "acknowledgement_notes",
+    "given_up_note",
+    "is_acknowledged",
+    "noted_losses",
+]
 
 MAX_LISTED = 1_000
 _MAX_LISTED_BYTES = 200_000
 """Keeps the note well below Kafka's default record size, whatever the length of the ids."""
 
 _NOTE = "lost-events"
+
+_GIVEN_UP: Final = "given-up"
+_ACKNOWLEDGED: Final = "acknowledged"
 
 
 class LostEvent(NamedTuple):
@@ -25,7 +37,7 @@ class LostEvent(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LostEvents:
-    """The loss that one re-anchoring has found.
+    """The loss that one automatic re-anchoring has found.
 
     Attributes:
         at_ms: when it was found, in Unix ms.
@@ -71,3 +83,35 @@ class LostEvents:
         """Return the keys that `bridge status`, the service port and the log show."""
         events = [event._asdict() for event in self.events]
         return {"at_ms": self.at_ms, "count": self.count, "events": events}
+
+
+def given_up_note(cause: LossCause, at_ms: int, shard: int = 0) -> dict[str, bytes]:
+    """Return a note for the shard's partition of the parked topic, by its name.
+
+    It replaces the shard's earlier note of that cause.
+    """
+    name = _GIVEN_UP if cause is LossCause.REANCHOR else f"{_GIVEN_UP}/{cause.key}/{shard}"
+    return {name: b"%d" % at_ms}
+
+
+def noted_losses(notes: Mapping[str, bytes]) -> dict[LossCause, int]:
+    """Return the `Losses` in the notes of all shards."""
+    return {cause: max(times) for cause in LossCause if (times := list(_times(cause, notes)))}
+
+
+def acknowledgement_notes(losses: Losses) -> dict[str, bytes]:
+    """Return notes by name. They hold the reports' own times, so a later report stays open."""
+    return {f"{_ACKNOWLEDGED}/{cause.key}": b"%d" % (at_ms or 0) for cause, at_ms in losses.items()}
+
+
+def is_acknowledged(cause: LossCause, at_ms: int | None, notes: Mapping[str, bytes]) -> bool:
+    """Return whether a note acknowledges the report of that time."""
+    until = notes.get(f"{_ACKNOWLEDGED}/{cause.key}", b"")
+    return until.isdigit() and (at_ms or 0) <= int(until)
+
+
+def _times(cause: LossCause, notes: Mapping[str, bytes]) -> Iterator[int]:
+    for name, value in notes.items():
+        is_own = name == _GIVEN_UP and cause is LossCause.REANCHOR
+        if (is_own or name.startswith(f"{_GIVEN_UP}/{cause.key}/")) and value.isdigit():
+            yield int(value)

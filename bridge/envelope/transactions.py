@@ -78,7 +78,7 @@ def identity(record: OutboundRecord) -> bytes:
 
 
 def _own_value(headers: Mapping[str, str | bytes | None], name: str) -> bytes | None:
-    value = headers.get(f"bridge_{name}", headers.get(name))  # see `placed_headers`
+    value = headers.get(f"bridge_{name}", headers.get(name))  # see `user_headers`
     return value.encode() if isinstance(value, str) else value
 
 

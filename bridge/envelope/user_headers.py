@@ -1,21 +1,29 @@
-"""Publish metadata whose names bridge also uses for headers, without letting it replace them.
+"""Publish metadata and columns whose names bridge also uses for headers.
 
 A stored ``content-type`` describes the payload, so it becomes the event's content type. Any other
 such name gets a prefix: consumers deduplicate by ``ce_id``, and recovery trusts ``bridge_…``.
+
+Only a column that format ``debezium`` places in a header takes a name such as ``ce_id`` from
+bridge, whose own value then moves to ``bridge_`` and the name.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from operator import itemgetter
 from typing import Final
 
 from bridge.core.model.rows import JournalRow, with_fields
-from bridge.envelope.headers import CONTENT_TYPE_HEADER, is_own_header
+from bridge.envelope.headers import CONTENT_TYPE_HEADER, Header, is_own_header
 
-__all__ = ["all_with_user_headers", "header_name", "with_user_headers"]
+__all__ = ["all_with_user_headers", "header_name", "own_headers", "vacated", "with_user_headers"]
 
 _PREFIX: Final = "user_"
 _NAME, _METADATA = itemgetter(0), itemgetter(7)
+
+TAKEN_HEADER: Final = "bridge_taken"
+"""Lists the names that columns have taken, separated by commas."""
+
+_VACATED_PREFIX: Final = "bridge_"
 
 
 def header_name(name: str) -> str:
@@ -49,3 +57,21 @@ def all_with_user_headers(rows: Sequence[JournalRow]) -> Sequence[JournalRow]:
 
 def _collides(name: str) -> bool:
     return is_own_header(name) or name.lower() == CONTENT_TYPE_HEADER
+
+
+def vacated(headers: Iterable[Header], names: Collection[str]) -> list[Header]:
+    """Return the headers with those of `names` moved out of the way."""
+    moved = [(_VACATED_PREFIX + name if name in names else name, value) for name, value in headers]
+    return [*moved, (TAKEN_HEADER, ",".join(names))]
+
+
+def own_headers(headers: Mapping[str, bytes | None]) -> Mapping[str, bytes | None]:
+    """Undo `vacated` on the headers of a consumed record."""
+    if not (taken := headers.get(TAKEN_HEADER)):
+        return headers
+    own = dict(headers)
+    for name in taken.decode(errors="replace").split(","):
+        own.pop(name, None)
+        if _VACATED_PREFIX + name in own:
+            own[name] = own.pop(_VACATED_PREFIX + name)
+    return own

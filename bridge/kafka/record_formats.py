@@ -17,9 +17,8 @@ from bridge.envelope.formats.debezium import DebeziumFormat
 from bridge.envelope.formats.debezium_columns import ColumnType
 from bridge.envelope.formats.debezium_expansion import JsonExpander
 from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.formats.event_type import type_from_payload
 from bridge.envelope.formats.formatter import Formatter
-from bridge.envelope.formats.trace_context import with_trace_headers
+from bridge.envelope.formats.transforms import type_from_payload, with_trace_headers
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.layouts import reference

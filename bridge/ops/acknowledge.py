@@ -5,7 +5,7 @@ from dataclasses import replace
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.given_up import acknowledgement_notes
+from bridge.envelope.lost_events import acknowledgement_notes
 from bridge.envelope.parked_codec import note_key
 from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.errors import OperatorError

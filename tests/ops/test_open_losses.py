@@ -7,7 +7,7 @@ import pytest
 
 import bridge
 from bridge.core.model.losses import LossCause
-from bridge.envelope.given_up import acknowledgement_notes, given_up_note
+from bridge.envelope.lost_events import acknowledgement_notes, given_up_note
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.ops.audit.losses import open_losses
 

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.formats.trace_context import with_trace_headers
+from bridge.envelope.formats.transforms import with_trace_headers
 from bridge.envelope.records import TopicFacts
 from bridge.ops.context import JournalContext
 from tests.debezium.test_import import Importer

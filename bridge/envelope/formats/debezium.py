@@ -28,8 +28,7 @@ from bridge.envelope.formats.debezium_converters import (
 from bridge.envelope.formats.debezium_expansion import JsonExpander
 from bridge.envelope.headers import Header, is_reserved
 from bridge.envelope.outbound import OutboundRecord
-from bridge.envelope.placed_headers import vacated
-from bridge.envelope.user_headers import header_name
+from bridge.envelope.user_headers import header_name, vacated
 
 __all__ = ["PAYLOAD_FIELD", "DebeziumFormat", "PlacedColumn", "decode_debezium"]
 

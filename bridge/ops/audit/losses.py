@@ -6,8 +6,7 @@ from datetime import UTC, datetime
 
 from bridge.config import Journal
 from bridge.core.model.losses import LossCause, Losses
-from bridge.envelope.given_up import is_acknowledged, noted_losses
-from bridge.envelope.lost_events import LostEvents
+from bridge.envelope.lost_events import LostEvents, is_acknowledged, noted_losses
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.losses import RecordsLosses

@@ -10,7 +10,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
 from bridge.envelope.digest import content_digest
 from bridge.envelope.headers import FORMAT_HEADER
-from bridge.envelope.placed_headers import own_headers
+from bridge.envelope.user_headers import own_headers
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify.digests import RecordContent, record_content
 from bridge.kafka.admin.topic_identity import possible_tag_topics

@@ -11,7 +11,7 @@ from confluent_kafka import Message
 
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.formats.trace_context import TRACE_HEADERS
+from bridge.envelope.formats.transforms import TRACE_HEADERS
 from bridge.envelope.headers import Header
 from bridge.envelope.records import TopicFacts
 from bridge.kafka.consume.ranges import headers_of

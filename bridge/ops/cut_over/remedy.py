@@ -20,7 +20,7 @@ from bridge.envelope.formats.debezium_columns import (
     PAYLOAD_TYPES,
 )
 from bridge.envelope.formats.debezium_converters import Converter
-from bridge.envelope.formats.trace_context import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
+from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 from bridge.errors import BridgeError
 from bridge.ops.audit.journal_rows import id_column
 from bridge.ops.context import JournalContext

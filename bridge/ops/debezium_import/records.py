@@ -9,7 +9,7 @@ from bridge.envelope.formats.debezium_columns import (
     NOT_NULL,
     PAYLOAD_TYPES,
 )
-from bridge.envelope.formats.trace_context import DEBEZIUM_TRACE_COLUMN
+from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN
 from bridge.errors import ConfigError
 from bridge.layouts.references import MESSAGE, written
 from bridge.ops.debezium_import.columns import TypeResolver

@@ -13,8 +13,7 @@ from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import persistence_id_text
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
-from bridge.envelope.given_up import given_up_note
-from bridge.envelope.lost_events import LostEvent
+from bridge.envelope.lost_events import LostEvent, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError

@@ -12,7 +12,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import RetryPolicy
 from bridge.envelope.inbound import InboundRecord, MalformedRecordError
-from bridge.envelope.placed_headers import own_headers
+from bridge.envelope.user_headers import own_headers
 from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
 from bridge.logs import get_logger
 from bridge.projections.handlers.calling import HandlerCaller

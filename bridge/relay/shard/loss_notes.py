@@ -4,7 +4,7 @@ import threading
 from collections.abc import Sequence
 
 from bridge.core.model.losses import LossCause
-from bridge.envelope.given_up import given_up_note
+from bridge.envelope.lost_events import given_up_note
 from bridge.envelope.parked_codec import note_key
 from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.kafka.client.offsets import PartitionId

@@ -15,8 +15,8 @@ from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.formats.avro.typed import TypedAvroFormat
 from bridge.envelope.formats.base import RawFormat, UnencodableError
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
-from bridge.envelope.formats.event_type import type_from_payload
 from bridge.envelope.formats.formatter import Formatter
+from bridge.envelope.formats.transforms import type_from_payload
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.record_bytes import record_fields
 from bridge.envelope.records import RowEncoder, exact_size

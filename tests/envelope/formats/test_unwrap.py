@@ -9,7 +9,7 @@ import pytest
 from bridge.envelope.digest import RowDigests, content_digest
 from bridge.envelope.formats.actor_ts import unwrap
 from bridge.envelope.formats.base import RawFormat
-from bridge.envelope.formats.event_type import type_from_payload
+from bridge.envelope.formats.transforms import type_from_payload
 from tests.envelope.formats.encoding import encoded, event_of, header_bytes, record_of
 from tests.envelope.rows import row
 
