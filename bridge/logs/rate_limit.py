@@ -1,15 +1,19 @@
-"""Limits the warnings of client libraries, which repeat many times a second during an outage."""
+"""Limits repeated log lines: bridge's at every poll, and client libraries' during an outage."""
 
 import logging
+import math
 import re
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
+
+from cachetools import TTLCache
 
 from bridge.logs.logger import EventMessage
 
-__all__ = ["ClientLogLimit"]
+__all__ = ["ClientLogLimit", "LogRateLimiter"]
+
 
 _CLIENTS = (
     "aiokafka",
@@ -28,6 +32,22 @@ _MAX_KINDS = 100
 
 _KIND_LENGTH = 120
 _NUMBERS = re.compile(r"0x[0-9a-f]+|\d+")
+
+
+class LogRateLimiter:
+    """Allows each key once per `quiet_s` seconds of the monotonic clock `clock_s`."""
+
+    def __init__(self, quiet_s: float, clock_s: Callable[[], float] = time.monotonic) -> None:
+        self._logged = TTLCache[Hashable, None](math.inf, quiet_s, clock_s)
+        self._lock = threading.Lock()
+
+    def due(self, key: Hashable) -> bool:
+        """Return whether to log now. True starts a quiet period for `key`."""
+        with self._lock:
+            if key in self._logged:
+                return False
+            self._logged[key] = None
+            return True
 
 
 @dataclass(slots=True)

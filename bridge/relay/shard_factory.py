@@ -16,7 +16,7 @@ from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_health, open_journal, open_outbox_table
-from bridge.kafka.admin.topic_risks import RiskLog
+from bridge.kafka.admin.topic_requirements import RiskLog
 from bridge.kafka.admin.topics import (
     cursor_topic_name,
     dead_letter_topic_name,

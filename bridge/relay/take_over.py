@@ -14,8 +14,8 @@ from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, mark_of, parse_note
 from bridge.kafka.admin.topic_identity import cursor_lost, possible_tag_topics, require_empty_topics
 from bridge.kafka.client.brokers import Brokers
-from bridge.kafka.consume.last_records import last_records
 from bridge.kafka.consume.ranges import LogRecord
+from bridge.kafka.consume.tail import last_records
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger

@@ -1,6 +1,6 @@
 """The rate limit for repeated log lines."""
 
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 
 
 def test_a_repeated_line_is_logged_once_per_period() -> None:

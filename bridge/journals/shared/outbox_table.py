@@ -22,7 +22,7 @@ from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY, UUID
 from bridge.journals.shared.verify.source import tag_reader
 from bridge.layouts import Layout, reference
 from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 
 __all__ = [
     "BLOCK_ROWS",

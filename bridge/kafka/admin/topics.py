@@ -25,19 +25,17 @@ from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import collision_key
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
-from bridge.kafka.admin.topic_policy import (
-    accepted_settings,
-    is_refusal,
-    optional_settings,
-    require_accepted,
-)
 from bridge.kafka.admin.topic_requirements import missing_topic
 from bridge.kafka.admin.topic_settings import (
     IN_SYNC,
     NO_LIMIT_MS,
     UNCLEAN_ELECTIONS,
     TopicDefaults,
+    accepted_settings,
     in_sync_settings,
+    is_refusal,
+    optional_settings,
+    require_accepted,
 )
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.deadline import Deadline

@@ -5,7 +5,7 @@ import time
 from typing import Any
 
 from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 
 __all__ = ["Throttling"]
 

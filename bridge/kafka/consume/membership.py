@@ -29,7 +29,7 @@ from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 from bridge.retry import attempts
 
 __all__ = ["GroupInspector", "GroupMember", "GroupMembership", "relay_group_name"]

@@ -1,19 +1,26 @@
-"""Follows a topic as a ``read_committed`` consumer."""
+"""Follows a topic, or reads its last records or one partition, as ``read_committed``."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterable, Iterator
+from typing import Final
 
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, KafkaException
 
+from bridge.envelope.records import TopicFacts
+from bridge.errors import UnavailableError
+from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import NO_END, LogRecord, RangeReader, SilenceLimit
 
-__all__ = ["read_partition", "tail"]
+__all__ = ["last_records", "read_partition", "tail"]
 
 _LONG_FETCH = {"fetch.wait.max.ms": 50}
 """A longer fetch wait, because a tailing consumer is mostly at the end of its partitions."""
 
 _SILENCE_LIMIT_S = 30.0
+
+_LAST_OFFSETS: Final = 200
 
 
 def tail(
@@ -50,3 +57,26 @@ def read_partition(
             yield from reader.records({(topic, partition): (OFFSET_BEGINNING, NO_END)})
     except KafkaException as e:
         raise to_bridge_error(e, f"reading topic {topic}") from e
+
+
+def last_records(settings: KafkaSettings, topics: Iterable[TopicFacts]) -> Iterator[LogRecord]:
+    """Yield the records among the last offsets of each partition, up to an open transaction.
+
+    Raises:
+        BridgeError: the brokers cannot be read.
+    """
+    ids = [(topic.name, partition) for topic in topics for partition in range(topic.partitions)]
+    logs = LogRangeReader(settings).ranges(ids) if ids else {}
+    tails = {at: (max(log.start, log.end - _LAST_OFFSETS), log.end) for at, log in logs.items()}
+    if all(start == end for start, end in tails.values()):
+        return
+    limit = SilenceLimit(_SILENCE_LIMIT_S, _silent)
+    try:
+        with RangeReader(settings, limit, stop_at_eof=True, bulk=True) as reader:
+            yield from reader.records(tails)
+    except KafkaException as e:
+        raise to_bridge_error(e, "reading the last records of the topics") from e
+
+
+def _silent(at: PartitionId, _reached: int, _end: int) -> UnavailableError:
+    return outage(f"{at[0]}[{at[1]}] returns no records", "check the brokers")

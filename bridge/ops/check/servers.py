@@ -12,8 +12,7 @@ from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
-from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
-from bridge.kafka.admin.topic_risks import topic_risks
+from bridge.kafka.admin.topic_requirements import missing_topic, topic_risks, uneven_partitions
 from bridge.kafka.admin.topics import (
     cursor_topic_name,
     dead_letter_topic_name,

@@ -17,7 +17,7 @@ from bridge.journals.ports.outbox import Outbox
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
 from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 from bridge.relay.process.purger_thread import QUIET_S, PurgerThread
 from bridge.relay.shard.runtime import Runtime
 

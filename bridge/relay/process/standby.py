@@ -10,7 +10,7 @@ from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["ShardClients", "Standby"]

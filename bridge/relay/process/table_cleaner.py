@@ -16,7 +16,7 @@ from bridge.core.model.positions import Position, has_passed
 from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.ports.outbox_table import REPORT_KEY, OutboxTable, RowRefusedError
 from bridge.logs import get_logger
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 from bridge.relay.process.purger_thread import QUIET_S, PurgerThread
 from bridge.relay.shard.runtime import Runtime
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.kafka.admin.topic_policy import optional_settings
+from bridge.kafka.admin.topic_settings import optional_settings
 
 IN_SYNC, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 WANTED = {"cleanup.policy": "compact", "segment.ms": "600000", IN_SYNC: "2", UNCLEAN: "false"}

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.errors import UnavailableError
-from bridge.kafka.admin.topic_risks import RiskLog, topic_risks
+from bridge.kafka.admin.topic_requirements import RiskLog, topic_risks
 from tests.envelope.rows import facts
 
 _SOUND = replace(facts("shop.red"), replicas=3, min_in_sync=2)

@@ -44,7 +44,7 @@ from bridge.journals.shared.rows.page_builder import MANY_ROWS, Content, take_co
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
-from bridge.logs.repeats import LogRateLimiter
+from bridge.logs.rate_limit import LogRateLimiter
 
 __all__ = ["Log", "Step", "Transactions"]
 
