@@ -2,18 +2,30 @@
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Annotated, Final, Self
 
-from pydantic import ValidationError
+from pydantic import (
+    Field,
+    ValidationError,
+    ValidatorFunctionWrapHandler,
+    WrapValidator,
+    model_validator,
+)
 
 from bridge.config.env_source import WITHOUT_URL, read_environment
+from bridge.config.journal import Journal
 from bridge.config.models import Config
 from bridge.config.problems import KeyPath, Problem, config_error, suggestion
 from bridge.config.validation_errors import explain
-from bridge.config.without_url import NO_URL, PartialConfig
+from bridge.config.values import Name
 from bridge.config.yaml_source import Source, read_yaml
 from bridge.errors import ConfigError
 
 __all__ = ["load_config", "load_hosted_config"]
+
+
+NO_URL: Final = object()
+"""The value of a journal's `url` that makes `PartialConfig` skip its `url` and `url_file`."""
 
 
 def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
@@ -111,3 +123,34 @@ def _merged(base: Mapping[str, object], over: Mapping[str, object]) -> dict[str,
         else:
             merged[key] = value
     return merged
+
+
+class _JournalWithoutUrl(Journal):
+    @model_validator(mode="after")
+    def _keys_fit_together(self) -> Self:
+        """Leave these rules, which depend on the database, to the processes that connect."""
+        return self
+
+    def read_url(self) -> str:
+        raise ConfigError(
+            f"this process has no URL for a journal that {WITHOUT_URL} lists",
+            "choose another one with --journal, or run the command with that journal's secrets: "
+            "in its relay's pod, or in the chart's Job with maintenance.journal",
+        )
+
+
+def _without_url(keys: object, validate: ValidatorFunctionWrapHandler) -> object:
+    if not isinstance(keys, dict) or keys.get("url") is not NO_URL:
+        return validate(keys)
+    return _JournalWithoutUrl.model_validate(keys | {"url": None, "url_file": None})
+
+
+class PartialConfig(Config):
+    """A configuration in which journals may have `NO_URL`, so that their secrets are not needed.
+
+    They stay in it: projections read their topics, and other journals must not use those names.
+    """
+
+    journals: Annotated[
+        Mapping[Name, Annotated[Journal, WrapValidator(_without_url)]], Field(min_length=1)
+    ]

@@ -12,8 +12,7 @@ from pydantic import (
     model_validator,
 )
 
-from bridge.config.clean_up import clean_up_problems
-from bridge.config.journal import Journal, Watermark
+from bridge.config.journal import Journal, Watermark, clean_up_problems
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
 from bridge.config.records import Records

@@ -11,7 +11,7 @@ from contextlib import closing
 from dataclasses import replace
 
 from bridge.config import Config, Journal
-from bridge.config.clean_up import table_problems
+from bridge.config.journal import table_problems
 from bridge.core.clean_up import NO_TAGS, DeletionProof, FilterHistory, TagFilter
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.id_ranges import NO_IDS, IdRanges

@@ -1,20 +1,23 @@
 """Build a projection's worker from the configuration."""
 
+from collections.abc import Sequence
+
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
+from bridge.envelope.cut_over import CutOver
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError
+from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.group_consumer import GroupConsumer
-from bridge.kafka.factory import topic_names
+from bridge.kafka.factory import read_parked, topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.kafka.state.cursors import latest_cursors
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.claimer import PartitionClaimer
-from bridge.projections.worker.foreign_topics import is_relayed
 from bridge.projections.worker.loop import Worker
 from bridge.projections.worker.ports import WorkerObserver
 from bridge.projections.worker.switch_barrier import SwitchBarrier
@@ -73,3 +76,27 @@ def subscription_of(projection: ProjectionSpec, config: Config) -> Subscription:
             "see topics.include and topics.exclude",
         )
     return subscription
+
+
+def is_relayed(
+    config: Config, journal: str, brokers: Brokers, cursors: Sequence[Cursor], topic: str
+) -> bool:
+    """Return whether a journal's relay has written to a topic, or has taken it over; blocks.
+
+    A projection would skip all records of a topic that only Debezium or another service writes.
+
+    Raises:
+        BridgeError: the brokers cannot be read.
+    """
+    if any(used.name == topic for cursor in cursors for used in cursor.topics):
+        return True
+    if not cursors:
+        return False
+    if config.journals[journal].replaces_poller:
+        return True
+    try:
+        notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
+    except AclError:  # projections of version 0.3.0 did not need that ACL
+        return True
+    cut_over = CutOver.from_notes(notes)
+    return cut_over is not None and topic in cut_over.topics

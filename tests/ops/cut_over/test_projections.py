@@ -6,7 +6,7 @@ from bridge.config import load_config
 from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
 from bridge.projections import MemoryStore, Projection
-from bridge.projections.worker import foreign_topics
+from bridge.projections.worker import assemble
 from tests.logs.capture import capture_logs
 from tests.projections.shop import catch_up
 
@@ -58,7 +58,7 @@ def test_a_relay_that_has_not_written_to_the_topic_is_not_enough(deleting, monke
         raise AclError("denied")
 
     with monkeypatch.context() as patch:  # it cannot know whether there was a cut-over
-        patch.setattr(foreign_topics, "read_parked", deny)
+        patch.setattr(assemble, "read_parked", deny)
         assert _project(deleting) == []
 
     deleting.write("a")
