@@ -8,8 +8,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from bridge.journals.dynamodb.clients import Clients
-from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.dynamodb.table_description import TableDescription, describe, find, wrong_keys
+from bridge.journals.dynamodb.table import (
+    DynamodbTable,
+    TableDescription,
+    describe,
+    find,
+    wrong_keys,
+)
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import compacted, holds_events, refuse_role

@@ -19,8 +19,7 @@ from bridge.journals.dynamodb.event_reader import DynamodbEventReader
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.sweep import EntityLister
-from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.dynamodb.table_description import TableDescription, describe
+from bridge.journals.dynamodb.table import DynamodbTable, TableDescription, describe
 from bridge.journals.shared.restores.witness import mismatch
 from bridge.writer.aws_errors import dynamodb_errors
 

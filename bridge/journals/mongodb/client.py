@@ -1,6 +1,6 @@
 """Connects to MongoDB and translates the driver's errors."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 from urllib.parse import urlsplit
@@ -22,7 +22,7 @@ from bridge.drivers.renewable_url import current_url
 from bridge.errors import BridgeError, ConfigError
 from bridge.redact import redact
 
-__all__ = ["Document", "Documents", "MongodbClient", "mongodb_errors"]
+__all__ = ["Document", "Documents", "MongodbClient", "is_indexed", "mongodb_errors"]
 
 Document = Mapping[str, Any]
 Documents = Collection[dict[str, Any]]
@@ -146,3 +146,10 @@ def _default_options(url: str) -> Mapping[str, Any]:
     with _url_errors():
         given = split_options(query, validate=True, warn=False) if query else {}
     return {name: value for name, value in _OPTIONS.items() if name not in given}
+
+
+def is_indexed(documents: Documents, keys: Sequence[tuple[str, int]]) -> bool:
+    """Return whether there is an index with exactly these keys."""
+    with mongodb_errors("listing the indexes"):
+        found = documents.index_information().values()
+    return any(list(index["key"]) == list(keys) for index in found)

@@ -9,9 +9,8 @@ from typing import Any
 from pymongo.database import Database
 
 from bridge.errors import SetupError
-from bridge.journals.mongodb.client import MongodbClient, mongodb_errors
+from bridge.journals.mongodb.client import MongodbClient, is_indexed, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
-from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.mongodb.state import STATE
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer

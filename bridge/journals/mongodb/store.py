@@ -22,10 +22,15 @@ from bridge.core.watermark.requests import (
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError, shortened
 from bridge.journals.mongodb.change_stream import ChangeStream
-from bridge.journals.mongodb.client import Document, Documents, MongodbClient, mongodb_errors
+from bridge.journals.mongodb.client import (
+    Document,
+    Documents,
+    MongodbClient,
+    is_indexed,
+    mongodb_errors,
+)
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.event_reader import MongodbEventReader
-from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.mongodb.state import MongodbState
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.rows.mapper import usable_id

@@ -6,7 +6,7 @@ from itertools import islice, takewhile
 from cachetools import LRUCache
 
 from bridge.core.watermark.requests import EntitiesListed, IndexKey, IndexRead
-from bridge.journals.s3.append_parser import read_append
+from bridge.journals.s3.event_reader import read_append
 from bridge.journals.s3.session import S3Session
 from bridge.writer.s3.keys import (
     EVENTS,

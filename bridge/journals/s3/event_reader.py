@@ -1,20 +1,35 @@
 """Read the events of many entities concurrently, with few requests and in bounded memory."""
 
+from base64 import b64decode
 from collections import deque
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from functools import partial
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
+
+from pydantic import BaseModel, Field, ValidationError
 
 from bridge.core.model.paging import PageLimits, cut_page
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
-from bridge.journals.s3.append_parser import read_append
 from bridge.journals.s3.session import S3Session
-from bridge.writer.s3.keys import ListedAppend, append_key, entity_folder, entity_name
+from bridge.logs import get_logger
+from bridge.writer.events import BIGINT_MAX, BIGINT_MIN
+from bridge.writer.s3.keys import (
+    SIZE_UNIT,
+    ListedAppend,
+    append_key,
+    entity_folder,
+    entity_name,
+    persistence_id_of,
+)
+from bridge.writer.s3.objects import JournalObjects
 
-__all__ = ["S3EventReader"]
+__all__ = ["S3EventReader", "read_append"]
+
+
+_log = get_logger("bridge.s3")
 
 
 class _PendingRead(NamedTuple):
@@ -107,3 +122,58 @@ class S3EventReader:
             if one.first <= first:
                 break
         return found
+
+
+class _Event(BaseModel, strict=True):
+    event_type: str
+    content_type: str
+    payload: str | None
+    tags: tuple[str, ...]
+    metadata: dict[str, str]
+    timestamp_ms: Annotated[int, Field(ge=BIGINT_MIN, le=BIGINT_MAX)]
+
+
+class _Append(BaseModel, strict=True):
+    persistence_id: str
+    events: Annotated[list[_Event], Field(min_length=1)]
+
+
+def read_append(objects: JournalObjects, name: str, first: int) -> list[JournalRow] | None:
+    """Return the events of an entity's append that starts at `first`; none if it does not exist.
+
+    Returns None, and logs why, if the object is not a valid append.
+    """
+    key = append_key(name, first)
+    found = objects.get(key)
+    try:
+        return [] if found is None else _rows(found.body, name, first)
+    except ValidationError as e:
+        fault = e.errors()[0]  # the error's own text quotes the object
+        why = f"{'.'.join(map(str, fault['loc'])) or 'content'}: {fault['msg']}"
+    except ValueError as e:
+        why = str(e)
+    entity = persistence_id_of(name) or name
+    _log.error("entity_cannot_be_read", entity=entity, object=objects.url(key), error=why)
+    return None
+
+
+def _rows(body: bytes, name: str, first: int) -> list[JournalRow]:
+    append = _Append.model_validate_json(body)
+    if entity_name(append.persistence_id) != name:
+        raise ValueError(f"it has events of another entity, {append.persistence_id!r}")
+    if len(append.events) != len(body) % SIZE_UNIT:
+        raise ValueError(f"its size, {len(body)}, does not encode {len(append.events)} events")
+    return [
+        JournalRow(
+            append.persistence_id,
+            number,
+            None if event.payload is None else b64decode(event.payload, validate=True),
+            tuple(dict.fromkeys(event.tags)),
+            event.timestamp_ms,
+            event.event_type,
+            event.content_type,
+            tuple(sorted(event.metadata.items())),
+            (),
+        )
+        for number, event in enumerate(append.events, first)
+    ]

@@ -61,7 +61,7 @@ def test_a_range_is_read_across_the_boundaries_of_partitions(
 def test_a_sweep_covers_every_entity_however_it_is_split(
     journal: ActorTsSubject, store: CassandraStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.journals.cassandra.sweep._LISTED", 3)
+    monkeypatch.setattr("bridge.journals.cassandra.store._LISTED", 3)
     for number in range(8):
         journal.claim(f"swept-{number}", number)
     found: list[tuple[str, int]] = []
