@@ -17,17 +17,14 @@ from bridge.config.secret_files import read_secret
 from bridge.config.section import Section, refuse
 from bridge.config.topics import TopicRouting
 from bridge.config.values import (
-    DeleteAfterMs,
     Durability,
     Identifier,
     IntervalMs,
     LogBytes,
-    PartitionSize,
-    Percent,
-    RetentionMs,
     SourceUri,
     StandbyCount,
     Standbys,
+    WholeNumber,
 )
 from bridge.errors import ConfigError
 from bridge.layouts import Layout
@@ -59,8 +56,8 @@ class Watermark(Section):
     backtrack_period_ms: IntervalMs = 5_000
     reconcile_period_ms: IntervalMs = 60_000
     hole_timeout_ms: IntervalMs = 60_000
-    sweep_percent: Percent = 20
-    partition_size: PartitionSize = 500_000
+    sweep_percent: Annotated[WholeNumber, Field(ge=1, le=100)] = 20
+    partition_size: Annotated[WholeNumber, Field(ge=1, le=2_147_483_647)] = 500_000
 
     @model_validator(mode="after")
     def _scans_leave_no_gaps(self) -> "Watermark":
@@ -159,8 +156,9 @@ class JournalKeys(Section):
     index_table: Identifier | None = None
     durability: Durability = "flushed"
     on_inversion: Literal["stop", "late"] = "stop"
-    outbox_retention_ms: RetentionMs = 0
-    delete_after_ms: DeleteAfterMs | None = None
+    # Up to ten years. For longer, use -1.
+    outbox_retention_ms: Annotated[WholeNumber, Field(ge=-1, le=315_360_000_000)] = 0
+    delete_after_ms: Annotated[WholeNumber, Field(ge=0, le=315_360_000_000)] | None = None
     watermark: Watermark = Watermark()
     kept_log_max_bytes: LogBytes = 10_737_418_240
     source: SourceUri

@@ -21,24 +21,7 @@ from bridge.config.secret_files import read_property_files
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.security import security_violations
 from bridge.config.topics import Topics, shared_topic_violations
-from bridge.config.values import (
-    BatchBytes,
-    BatchRecords,
-    BootstrapServers,
-    CheckIntervalMs,
-    EventBytes,
-    HoldRetryMs,
-    IntervalMs,
-    Name,
-    PollIntervalMs,
-    Port,
-    SessionMs,
-    Shards,
-    StallMs,
-    TagCount,
-    TransactionMs,
-    TransactionPartitions,
-)
+from bridge.config.values import BootstrapServers, EventBytes, IntervalMs, Name, WholeNumber
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.paging import PageLimits
 from bridge.redact import MASK, is_secret_name, redact
@@ -137,22 +120,27 @@ class Relay(Section):
         hold_retry_ms: the pause between those retries when the error needs an operator.
     """
 
-    shards: Shards = 1
-    session_timeout_ms: SessionMs = 6_000
-    stall_ms: StallMs = 120_000
-    batch_max_records: BatchRecords = 5_000
-    batch_max_bytes: BatchBytes = 8_388_608
+    # Each shard is a producer, and reads the whole journal.
+    shards: Annotated[WholeNumber, Field(ge=1, le=64)] = 1
+    # Below 1 s, a short pause looks like a crash. By default, brokers reject less than 6 s.
+    session_timeout_ms: Annotated[WholeNumber, Field(ge=1_000, le=300_000)] = 6_000
+    stall_ms: Annotated[WholeNumber, Field(ge=5_000, le=86_400_000)] = 120_000
+    # librdkafka's own queue holds 100,000 messages by default.
+    batch_max_records: Annotated[WholeNumber, Field(ge=1, le=100_000)] = 5_000
+    # Two batches are in memory at once: one is read while the other commits.
+    batch_max_bytes: Annotated[WholeNumber, Field(ge=1_024, le=268_435_456)] = 8_388_608
     max_payload_bytes: EventBytes = EventLimits().payload_bytes
     max_metadata_bytes: EventBytes = EventLimits().metadata_bytes
-    max_tags: TagCount = EventLimits().tags
-    transaction_max_ms: TransactionMs = 500
-    transaction_max_partitions: TransactionPartitions = 500
-    poll_interval_ms: PollIntervalMs = 20
+    max_tags: Annotated[WholeNumber, Field(ge=1, le=100_000)] = EventLimits().tags
+    # The broker aborts a transaction after 15 s; the commit itself needs a part of that.
+    transaction_max_ms: Annotated[WholeNumber, Field(ge=1, le=10_000)] = 500
+    transaction_max_partitions: Annotated[WholeNumber, Field(ge=1, le=10_000)] = 500
+    poll_interval_ms: Annotated[WholeNumber, Field(ge=1, le=60_000)] = 20
     cache_dir: Annotated[Path | None, Field(strict=False)] = None
     on_poison: Literal["park", "stop"] = "park"
     on_database_change: Literal["stop", "reanchor"] = "stop"
     on_fatal: Literal["exit", "hold"] = "exit"
-    hold_retry_ms: HoldRetryMs = 60_000
+    hold_retry_ms: Annotated[WholeNumber, Field(ge=100, le=3_600_000)] = 60_000
 
     @property
     def page_limits(self) -> PageLimits:
@@ -172,9 +160,9 @@ class Service(Section):
             whole journal; 0: never.
     """
 
-    port: Port | None = None
+    port: Annotated[WholeNumber, Field(ge=1, le=65_535)] | None = None
     host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
-    check_interval_ms: CheckIntervalMs = 5_000
+    check_interval_ms: Annotated[WholeNumber, Field(ge=100, le=600_000)] = 5_000
     bypassed_interval_ms: IntervalMs = 3_600_000
 
 

@@ -9,7 +9,7 @@ from pydantic import Field, SecretStr, model_validator
 
 from bridge.config.secret_files import read_secret
 from bridge.config.section import Section, Violation, refuse
-from bridge.config.values import RegistryTimeoutMs
+from bridge.config.values import WholeNumber
 from bridge.errors import ConfigError
 
 __all__ = ["SchemaRegistry", "SubjectStrategy"]
@@ -41,7 +41,7 @@ class SchemaRegistry(Section):
     key_file: _File = None
     subject_strategy: SubjectStrategy | None = None
     auto_register: bool = True
-    timeout_ms: RegistryTimeoutMs = 3_000
+    timeout_ms: Annotated[WholeNumber, Field(ge=100, le=30_000)] = 3_000
 
     @model_validator(mode="after")
     def _keys_fit_together(self) -> "SchemaRegistry":

@@ -12,13 +12,7 @@ from pydantic import (
 )
 
 from bridge.config.section import Section, Violation, refuse
-from bridge.config.values import (
-    OneOrMany,
-    Partitions,
-    ReplicationFactor,
-    SettingValue,
-    TopicCount,
-)
+from bridge.config.values import OneOrMany, ReplicationFactor, SettingValue, WholeNumber
 from bridge.core.model.partitioners import Partitioner
 
 __all__ = ["TopicRouting", "Topics", "shared_topic_violations"]
@@ -94,9 +88,9 @@ class Topics(TopicRouting):
         compacted: globs of the names of the topics that keep only each key's last record.
     """
 
-    partitions: Partitions = 6
+    partitions: Annotated[WholeNumber, Field(ge=1, le=10_000)] = 6
     replication_factor: ReplicationFactor = -1
-    max_topics: TopicCount = 500
+    max_topics: Annotated[WholeNumber, Field(ge=1, le=100_000)] = 500
     config: Mapping[str, SettingValue] = {}
     create: bool = True
     compacted: Texts = ()

@@ -1,4 +1,4 @@
-"""Types of single configuration values, with their named bounds."""
+"""Types of single configuration values."""
 
 import re
 from collections.abc import Callable
@@ -20,37 +20,12 @@ from pydantic_core import PydanticCustomError
 from bridge.layouts import reference
 
 __all__ = [
-    "BATCH_BYTES_MAX",
-    "BATCH_BYTES_MIN",
-    "BATCH_RECORDS_MAX",
-    "IDENTIFIER_BYTES_MAX",
-    "INTERVAL_MS_MAX",
-    "LOG_BYTES_MAX",
     "LOG_BYTES_MIN",
     "NAME_LENGTH_MAX",
     "NAME_PATTERN",
-    "PARTITIONS_MAX",
-    "PARTITION_SIZE_MAX",
-    "POLL_INTERVAL_MS_MAX",
-    "REPLICATION_FACTOR_MAX",
-    "RETENTION_MS_MAX",
-    "SESSION_MS_MAX",
-    "SESSION_MS_MIN",
-    "SHARDS_MAX",
-    "STALL_MS_MAX",
-    "STALL_MS_MIN",
-    "STANDBYS_MAX",
-    "TOPICS_MAX",
-    "TRANSACTION_MS_MAX",
-    "TRANSACTION_PARTITIONS_MAX",
-    "BatchBytes",
-    "BatchRecords",
     "BootstrapServers",
-    "CheckIntervalMs",
-    "DeleteAfterMs",
     "Durability",
     "EventBytes",
-    "HoldRetryMs",
     "Identifier",
     "IdentifierOrAbsent",
     "IntervalMs",
@@ -58,28 +33,15 @@ __all__ = [
     "LogBytes",
     "Name",
     "OneOrMany",
-    "PartitionSize",
-    "Partitions",
-    "Percent",
-    "PollIntervalMs",
-    "Port",
     "ReferenceOrAbsent",
-    "RegistryTimeoutMs",
     "ReplicationFactor",
-    "RetentionMs",
     "SentColumn",
-    "SessionMs",
     "SettingValue",
-    "Shards",
     "SourceUri",
-    "StallMs",
     "StandbyCount",
     "Standbys",
-    "TagCount",
-    "TopicCount",
-    "TransactionMs",
-    "TransactionPartitions",
     "ValueReference",
+    "WholeNumber",
     "problem",
 ]
 
@@ -87,36 +49,9 @@ __all__ = [
 NAME_LENGTH_MAX: Final = 63
 # PostgreSQL truncates longer identifiers, so two table names could collide.
 IDENTIFIER_BYTES_MAX: Final = 63
-PARTITIONS_MAX: Final = 10_000
-# The protocol carries it as a signed 16-bit number.
-REPLICATION_FACTOR_MAX: Final = 32_767
-TOPICS_MAX: Final = 100_000
-# librdkafka's own queue holds 100,000 messages by default.
-BATCH_RECORDS_MAX: Final = 100_000
-# Each shard is a producer, and reads the whole journal.
-SHARDS_MAX: Final = 64
-# Below this, a short pause looks like a crash. By default, brokers reject less than 6 s.
-SESSION_MS_MIN: Final = 1_000
-SESSION_MS_MAX: Final = 300_000
-STALL_MS_MIN: Final = 5_000
-STALL_MS_MAX: Final = 86_400_000
-BATCH_BYTES_MIN: Final = 1_024
-# Two batches are in memory at once: one is read while the other commits.
-BATCH_BYTES_MAX: Final = 268_435_456
-EVENT_BYTES_MAX: Final = 1_000_000_000  # the highest message.max.bytes of librdkafka
-# The broker aborts a transaction after 15 s; the commit itself needs a part of that.
-TRANSACTION_MS_MAX: Final = 10_000
-TRANSACTION_PARTITIONS_MAX: Final = 10_000
-POLL_INTERVAL_MS_MAX: Final = 60_000
-# Ten years. For longer, use -1.
-RETENTION_MS_MAX: Final = 315_360_000_000
 # A server writes that much in a few seconds.
 LOG_BYTES_MIN: Final = 67_108_864
-LOG_BYTES_MAX: Final = 1_125_899_906_842_624
 STANDBYS_MAX: Final = 100
-# A week, after which rows of the time index expire.
-INTERVAL_MS_MAX: Final = 604_800_000
-PARTITION_SIZE_MAX: Final = 2_147_483_647
 
 NAME_PATTERN: Final = "[a-z0-9]+(-[a-z0-9]+)*"
 _NAME: Final = re.compile(NAME_PATTERN)
@@ -276,29 +211,11 @@ StandbyCount = int | Literal["synchronous"]
 OneOrMany = BeforeValidator(lambda value: [value] if isinstance(value, str) else value)
 """Lets a single string stand for a list of one."""
 
-_Whole = BeforeValidator(_whole)
-Partitions = Annotated[int, _Whole, Field(ge=1, le=PARTITIONS_MAX)]
-ReplicationFactor = Annotated[
-    int, _Whole, Field(ge=-1, le=REPLICATION_FACTOR_MAX), AfterValidator(_replication)
-]
-TopicCount = Annotated[int, _Whole, Field(ge=1, le=TOPICS_MAX)]
-BatchRecords = Annotated[int, _Whole, Field(ge=1, le=BATCH_RECORDS_MAX)]
-BatchBytes = Annotated[int, _Whole, Field(ge=BATCH_BYTES_MIN, le=BATCH_BYTES_MAX)]
-EventBytes = Annotated[int, _Whole, Field(ge=BATCH_BYTES_MIN, le=EVENT_BYTES_MAX)]
-TagCount = Annotated[int, _Whole, Field(ge=1, le=TOPICS_MAX)]
-TransactionMs = Annotated[int, _Whole, Field(ge=1, le=TRANSACTION_MS_MAX)]
-TransactionPartitions = Annotated[int, _Whole, Field(ge=1, le=TRANSACTION_PARTITIONS_MAX)]
-Shards = Annotated[int, _Whole, Field(ge=1, le=SHARDS_MAX)]
-SessionMs = Annotated[int, _Whole, Field(ge=SESSION_MS_MIN, le=SESSION_MS_MAX)]
-StallMs = Annotated[int, _Whole, Field(ge=STALL_MS_MIN, le=STALL_MS_MAX)]
-PollIntervalMs = Annotated[int, _Whole, Field(ge=1, le=POLL_INTERVAL_MS_MAX)]
-HoldRetryMs = Annotated[int, _Whole, Field(ge=100, le=3_600_000)]
-CheckIntervalMs = Annotated[int, _Whole, Field(ge=100, le=600_000)]
-RegistryTimeoutMs = Annotated[int, _Whole, Field(ge=100, le=30_000)]
-Port = Annotated[int, _Whole, Field(ge=1, le=65_535)]
-IntervalMs = Annotated[int, _Whole, Field(ge=0, le=INTERVAL_MS_MAX)]
-PartitionSize = Annotated[int, _Whole, Field(ge=1, le=PARTITION_SIZE_MAX)]
-Percent = Annotated[int, _Whole, Field(ge=1, le=100)]
-LogBytes = Annotated[int, _Whole, Field(ge=LOG_BYTES_MIN, le=LOG_BYTES_MAX)]
-DeleteAfterMs = Annotated[int, _Whole, Field(ge=0, le=RETENTION_MS_MAX)]
-RetentionMs = Annotated[int, _Whole, Field(ge=-1, le=RETENTION_MS_MAX)]
+WholeNumber = Annotated[int, BeforeValidator(_whole)]
+# The protocol carries it as a signed 16-bit number.
+ReplicationFactor = Annotated[WholeNumber, Field(ge=-1, le=32_767), AfterValidator(_replication)]
+# Up to the highest message.max.bytes of librdkafka.
+EventBytes = Annotated[WholeNumber, Field(ge=1_024, le=1_000_000_000)]
+# Up to a week, after which rows of the time index expire.
+IntervalMs = Annotated[WholeNumber, Field(ge=0, le=604_800_000)]
+LogBytes = Annotated[WholeNumber, Field(ge=LOG_BYTES_MIN, le=1_125_899_906_842_624)]
