@@ -31,7 +31,7 @@ from bridge.kafka.admin.topic_settings import (
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S
 from bridge.kafka.client.brokers import Brokers
-from bridge.kafka.client.errors import to_bridge_error
+from bridge.kafka.client.errors import kafka_errors
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
@@ -54,10 +54,8 @@ class MockCluster:
             "logger": logging.getLogger("bridge.kafka"),
         }
         self._host: Producer | None = create_client(Producer, properties)
-        try:
+        with kafka_errors("starting the built-in test cluster"):
             found = self._host.list_topics(timeout=CALL_TIMEOUT_S).brokers.values()
-        except KafkaException as e:
-            raise to_bridge_error(e, "starting the built-in test cluster") from e
         self.bootstrap_servers = ",".join(f"{broker.host}:{broker.port}" for broker in found)
 
     def __enter__(self) -> Self:
@@ -123,10 +121,8 @@ class _MockTopics(KafkaTopics):
 
     def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:  # noqa: ARG002
         for name in names:
-            try:
+            with kafka_errors(f"creating topic {name}"):
                 self._admin.list_topics(name, timeout=CALL_TIMEOUT_S)
-            except KafkaException as e:
-                raise to_bridge_error(e, f"creating topic {name}") from e
 
     def _describe(self, names: Iterable[str]) -> dict[str, TopicDescription]:
         return self._describe_known(list(names))

@@ -7,7 +7,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import ListOffsetsResultInfo
 
 from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
@@ -95,10 +95,8 @@ class LogRangeReader:
     def _list_offsets(
         self, partitions: Iterable[PartitionId], *edges: OffsetKind
     ) -> dict[PartitionId, list[ListOffsetsResultInfo]]:
-        try:
+        with kafka_errors("listing partition offsets"):
             return self._offsets.of(list(partitions), *edges)
-        except KafkaException as e:
-            raise to_bridge_error(e, "listing partition offsets") from e
 
 
 def read_offset_ranges(

@@ -39,7 +39,7 @@ from bridge.kafka.admin.topic_settings import (
 )
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
@@ -202,10 +202,8 @@ class KafkaTopics:
             operation_timeout=CALL_TIMEOUT_S,
             request_timeout=CALL_TIMEOUT_S,
         )[name]
-        try:
+        with kafka_errors(f"giving topic {name} {partitions} partitions"):
             self._result(future)
-        except KafkaException as e:
-            raise to_bridge_error(e, f"giving topic {name} {partitions} partitions") from e
         for _ in attempts(Deadline(CALL_TIMEOUT_S), _METADATA_PAUSE_S):
             if len(self._describe([name])[name].partitions) >= partitions:
                 return
@@ -270,10 +268,8 @@ class KafkaTopics:
         return next((f"{topic}[{partition}]" for topic, partition in hidden), None)
 
     def _list_offsets(self, tps: list[PartitionId], kind: OffsetKind) -> dict[PartitionId, int]:
-        try:
+        with kafka_errors("listing topic offsets"):
             responses = self._offsets.of(tps, kind)
-        except KafkaException as e:
-            raise to_bridge_error(e, "listing topic offsets") from e
         return {tp: answer.offset for tp, (answer,) in responses.items()}
 
     def broker_count(self) -> int:
@@ -317,10 +313,8 @@ class KafkaTopics:
         return {resource: self._result(request) for resource, request in requests.items()}
 
     def _metadata(self, doing: str) -> ClusterMetadata:
-        try:
+        with kafka_errors(doing):
             return fetch_metadata(self._admin, self._connection, None, CALL_TIMEOUT_S)
-        except KafkaException as e:
-            raise to_bridge_error(e, doing) from e
 
     def _describe(self, names: Iterable[str]) -> dict[str, TopicDescription]:
         """Describe the topics that exist, confirming absent ones with the controller."""

@@ -1,5 +1,8 @@
 """Translates librdkafka's exceptions into outcomes and errors, using `triage`."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from confluent_kafka import KafkaError, KafkaException
 
 from bridge.core.relay.effects import Failed, Verdict
@@ -7,7 +10,7 @@ from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableErr
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.client.triage import triage
 
-__all__ = ["outage", "to_bridge_error", "to_failure"]
+__all__ = ["kafka_errors", "outage", "to_bridge_error", "to_failure"]
 
 
 def to_failure(exception: KafkaException, doing: str) -> Failed:
@@ -20,6 +23,15 @@ def to_failure(exception: KafkaException, doing: str) -> Failed:
 def to_bridge_error(exception: KafkaException, doing: str) -> BridgeError:
     """Return the error of `to_failure`, for callers that raise."""
     return to_failure(exception, doing).error
+
+
+@contextmanager
+def kafka_errors(doing: str) -> Iterator[None]:
+    """Raise the block's `KafkaException` as `to_bridge_error` translates it."""
+    try:
+        yield
+    except KafkaException as e:
+        raise to_bridge_error(e, doing) from e
 
 
 def outage(

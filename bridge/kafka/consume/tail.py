@@ -3,12 +3,12 @@
 from collections.abc import Generator, Iterable, Iterator
 from typing import Final
 
-from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, KafkaException
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_END
 
 from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import NO_END, LogRecord, RangeReader, SilenceLimit
@@ -35,11 +35,11 @@ def tail(
         BridgeError: reading has failed.
     """
     start = OFFSET_BEGINNING if from_beginning else OFFSET_END
-    try:
-        with RangeReader(settings, None, properties=_LONG_FETCH) as reader:
-            yield from reader.records({(topic, p): (start, NO_END) for p in range(partitions)})
-    except KafkaException as e:
-        raise to_bridge_error(e, f"reading topic {topic}") from e
+    with (
+        kafka_errors(f"reading topic {topic}"),
+        RangeReader(settings, None, properties=_LONG_FETCH) as reader,
+    ):
+        yield from reader.records({(topic, p): (start, NO_END) for p in range(partitions)})
 
 
 def read_partition(
@@ -52,11 +52,11 @@ def read_partition(
     """
     unfinished = f"{topic}[{partition}] could not be read to its end"
     limit = SilenceLimit(_SILENCE_LIMIT_S, lambda *_: outage(unfinished))
-    try:
-        with RangeReader(settings, limit, stop_at_eof=True, properties=_LONG_FETCH) as reader:
-            yield from reader.records({(topic, partition): (OFFSET_BEGINNING, NO_END)})
-    except KafkaException as e:
-        raise to_bridge_error(e, f"reading topic {topic}") from e
+    with (
+        kafka_errors(f"reading topic {topic}"),
+        RangeReader(settings, limit, stop_at_eof=True, properties=_LONG_FETCH) as reader,
+    ):
+        yield from reader.records({(topic, partition): (OFFSET_BEGINNING, NO_END)})
 
 
 def last_records(settings: KafkaSettings, topics: Iterable[TopicFacts]) -> Iterator[LogRecord]:
@@ -71,11 +71,11 @@ def last_records(settings: KafkaSettings, topics: Iterable[TopicFacts]) -> Itera
     if all(start == end for start, end in tails.values()):
         return
     limit = SilenceLimit(_SILENCE_LIMIT_S, _silent)
-    try:
-        with RangeReader(settings, limit, stop_at_eof=True, bulk=True) as reader:
-            yield from reader.records(tails)
-    except KafkaException as e:
-        raise to_bridge_error(e, "reading the last records of the topics") from e
+    with (
+        kafka_errors("reading the last records of the topics"),
+        RangeReader(settings, limit, stop_at_eof=True, bulk=True) as reader,
+    ):
+        yield from reader.records(tails)
 
 
 def _silent(at: PartitionId, _reached: int, _end: int) -> UnavailableError:

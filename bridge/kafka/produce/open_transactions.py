@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterable
 from itertools import chain
 from typing import NamedTuple
 
-from confluent_kafka import KafkaException, Message
+from confluent_kafka import Message
 
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
@@ -52,12 +52,10 @@ class KafkaTails:
 
     def ends(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
         """Return the offsets of the partitions that exist."""
-        try:
+        with kafka_errors("listing partition offsets"):
             results = self._offsets.at_once(
                 list(partitions), OffsetKind.BEGIN, OffsetKind.STABLE, OffsetKind.END
             )
-        except KafkaException as e:
-            raise to_bridge_error(e, "listing partition offsets") from e
         return {tp: LogEnd(*(one.offset for one in offsets)) for tp, offsets in results.items()}
 
     def read(
@@ -73,14 +71,14 @@ class KafkaTails:
         if all(start >= end for start, end in spans.values()):
             return found
         limit = SilenceLimit(_SILENCE_LIMIT_S, _unfinished)
-        try:
-            with RangeReader(self._settings, limit, committed_only=committed) as reader:
-                for tp, offset, message in chain.from_iterable(reader.polls(spans)):
-                    written = WrittenRecord(offset, _record(tp, message))
-                    if keep is None or keep(written):
-                        found[tp].append(written)
-        except KafkaException as e:
-            raise to_bridge_error(e, "reading the ends of partitions") from e
+        with (
+            kafka_errors("reading the ends of partitions"),
+            RangeReader(self._settings, limit, committed_only=committed) as reader,
+        ):
+            for tp, offset, message in chain.from_iterable(reader.polls(spans)):
+                written = WrittenRecord(offset, _record(tp, message))
+                if keep is None or keep(written):
+                    found[tp].append(written)
         return found
 
 

@@ -13,7 +13,7 @@ from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.admin_calls import BrokerWait, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
-from bridge.kafka.client.errors import outage, to_bridge_error, to_failure
+from bridge.kafka.client.errors import kafka_errors, outage, to_failure
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.oauth_tokens import prefetch_token
 from bridge.kafka.client.offsets import PartitionId
@@ -54,10 +54,8 @@ class KafkaPublisher(TransactionalPublisher):
     def warm(self, batch_bytes: int) -> None:
         """Create and connect a producer, which `open` then uses."""
         producer = create_client(Producer, self._properties(batch_bytes))
-        try:
+        with kafka_errors(f"connecting the producer {self._id}"):
             fetch_metadata(producer, self._settings, self._cursor_topic, self.WARM_TIMEOUT_S)
-        except KafkaException as e:
-            raise to_bridge_error(e, f"connecting the producer {self._id}") from e
         self._warm = (producer, batch_bytes)
 
     def _open(self, batch_bytes: int) -> None:

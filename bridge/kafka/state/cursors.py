@@ -3,13 +3,11 @@
 from collections import deque
 from dataclasses import dataclass
 
-from confluent_kafka import KafkaException
-
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import KafkaTopics
-from bridge.kafka.client.errors import to_bridge_error
+from bridge.kafka.client.errors import kafka_errors
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.state_partition import StatePartition
@@ -86,10 +84,8 @@ class KafkaCursorStore:
             UnavailableError: the brokers cannot be queried, or a transaction stays open.
             OperatorError: the partition had records but holds no cursor, or it cannot be decoded.
         """
-        try:
+        with kafka_errors(f"reading the cursor in {self._log.display_name}"):
             return self._latest()
-        except KafkaException as e:
-            raise to_bridge_error(e, f"reading the cursor in {self._log.display_name}") from e
 
     def _latest(self) -> CommittedCursor | None:
         begin, end = self._log.span()

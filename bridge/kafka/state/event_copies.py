@@ -2,14 +2,12 @@
 
 from collections.abc import Iterator
 
-from confluent_kafka import KafkaException
-
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.event_copies import copied_number, copied_rows
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topics import KafkaTopics
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord, OffsetRanges, RangeReader, SilenceLimit
@@ -63,12 +61,10 @@ class KafkaEventCopies:
     def _records(self, ranges: OffsetRanges) -> Iterator[LogRecord]:
         if all(start >= end for start, end in ranges.values()):
             return
-        try:
+        with kafka_errors(f"reading topic {self._name}"):
             limit = SilenceLimit(_SILENCE_S, _hidden)
             with RangeReader(self._settings, limit, bulk=True) as reader:
                 yield from reader.records(ranges)
-        except KafkaException as e:
-            raise to_bridge_error(e, f"reading topic {self._name}") from e
 
 
 def _hidden(at: PartitionId, _reached: int, end: int) -> UnavailableError:

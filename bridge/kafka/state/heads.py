@@ -8,15 +8,13 @@ from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
-from confluent_kafka import KafkaException
-
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
-from bridge.kafka.client.errors import to_bridge_error
+from bridge.kafka.client.errors import kafka_errors
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord
@@ -272,7 +270,7 @@ class KafkaHeads:
         for tp in tps:
             partition = tp[1]
             log = StatePartition(self._settings, *tp, self._wait_s)
-            try:
+            with kafka_errors(f"reading the published heads in {log.display_name}"):
                 start = known[partition].next_offset if partition in known else 0
                 end = log.checked_end(start, stable=stable)
                 if start < end:
@@ -280,10 +278,6 @@ class KafkaHeads:
                         for some in _chunks(committed(start, end)):
                             reached = CachedOffset(topic.topic_id, some[-1].offset + 1, epochs[tp])
                             cache.store(partition, reached, _heads(some, log.display_name))
-            except KafkaException as e:
-                raise to_bridge_error(
-                    e, f"reading the published heads in {log.display_name}"
-                ) from e
             cache.store(partition, CachedOffset(topic.topic_id, max(start, end), epochs[tp]), ())
 
     def _loaded(self) -> tuple[HeadsCache, TopicFacts]:

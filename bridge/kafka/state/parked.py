@@ -8,7 +8,7 @@ from bridge.core.model.parking import ReleaseRequest
 from bridge.envelope.parked_codec import ParkedLedger, encode_request, request_key
 from bridge.errors import OperatorError
 from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
@@ -56,7 +56,7 @@ class KafkaParkedStore:
         return self._read_new(stable=True)
 
     def _read_new(self, *, stable: bool) -> ParkedLedger:
-        try:
+        with kafka_errors(f"reading the parked entities in {self._log.display_name}"):
             end = self._log.checked_end(self._next, stable=stable)
             if end < self._next:
                 raise OperatorError(
@@ -70,10 +70,6 @@ class KafkaParkedStore:
                 with self._log.reader() as committed:
                     self._ledger.apply_all((r.key, r.value) for r in committed(self._next, end))
             self._next = end
-        except KafkaException as e:
-            raise to_bridge_error(
-                e, f"reading the parked entities in {self._log.display_name}"
-            ) from e
         return self._ledger
 
 
@@ -103,7 +99,7 @@ def write_requests(
             failures.append(error)
 
     producer = create_client(Producer, settings.plain_producer(int(_DELIVERY_TIMEOUT_S * 1000)))
-    try:
+    with kafka_errors(f"writing to {topic}"):
         for key, value in records:
             producer.produce(topic, value, key, partition, on_delivery=delivered)
         wait = BrokerWait(_DELIVERY_TIMEOUT_S, settings)
@@ -112,5 +108,3 @@ def write_requests(
                 raise outage(f"writing to {topic}: not acknowledged in time")
         if failures:
             raise KafkaException(failures[0])
-    except KafkaException as e:
-        raise to_bridge_error(e, f"writing to {topic}") from e

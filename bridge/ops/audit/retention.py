@@ -18,7 +18,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from bridge.envelope.cut_over import CutOver
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S
-from bridge.kafka.client.errors import to_bridge_error
+from bridge.kafka.client.errors import kafka_errors
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
@@ -121,19 +121,17 @@ def _newest_timestamps(
     """Bisect for the highest timestamp below each offset. Only ListOffsets sees a marker's."""
     low = dict.fromkeys(ends, 0)
     high = dict.fromkeys(ends, time.time_ns() // 1_000_000 + _DAY_MS)
-    try:
-        with closing(create_client(Consumer, settings.reader())) as consumer:
-            while middle := {
-                at: (low[at] + high[at] + 1) // 2 for at in ends if low[at] < high[at]
-            }:
-                reached = _reached(consumer, middle.items(), ends)
-                for at, time_ms in middle.items():
-                    if at in reached:
-                        low[at] = time_ms
-                    else:
-                        high[at] = time_ms - 1
-    except KafkaException as e:
-        raise to_bridge_error(e, "listing offsets by time") from e
+    with (
+        kafka_errors("listing offsets by time"),
+        closing(create_client(Consumer, settings.reader())) as consumer,
+    ):
+        while middle := {at: (low[at] + high[at] + 1) // 2 for at in ends if low[at] < high[at]}:
+            reached = _reached(consumer, middle.items(), ends)
+            for at, time_ms in middle.items():
+                if at in reached:
+                    low[at] = time_ms
+                else:
+                    high[at] = time_ms - 1
     return {at: time_ms for at, time_ms in low.items() if time_ms}
 
 

@@ -4,12 +4,10 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
-from confluent_kafka import KafkaException
-
 from bridge.config import Config
 from bridge.envelope.cut_over import ID_HEADER, is_connector_record
 from bridge.kafka.admin.log_ranges import LogRangeReader
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.consume.ranges import LogRecord, RangeReader, SilenceLimit
 from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
 
@@ -42,16 +40,16 @@ def recent_records(config: Config, topic_prefix: str | None) -> list[LogRecord]:
     ranges = LogRangeReader(settings).ranges((name, n) for n, name in partitions[:_PARTITIONS])
     ends = {tp: (max(one.start, one.end - _OFFSETS), one.end) for tp, one in ranges.items()}
     own = (topic_prefix or "").encode()
-    try:
-        with RangeReader(settings, _LIMIT, stop_at_eof=True, bulk=True) as reader:
-            return [
-                record._replace(value=record.value and record.value[:_KEPT_BYTES])
-                for record in reader.records(ends)
-                if is_connector_record(record.headers)
-                and own in record.headers.get(_PREFIX_HEADER, own)  # it may be JSON
-            ]
-    except KafkaException as e:
-        raise to_bridge_error(e, "reading the connector's records") from e
+    with (
+        kafka_errors("reading the connector's records"),
+        RangeReader(settings, _LIMIT, stop_at_eof=True, bulk=True) as reader,
+    ):
+        return [
+            record._replace(value=record.value and record.value[:_KEPT_BYTES])
+            for record in reader.records(ends)
+            if is_connector_record(record.headers)
+            and own in record.headers.get(_PREFIX_HEADER, own)  # it may be JSON
+        ]
 
 
 def converters_of(records: Sequence[LogRecord], part: str, *, structured: bool) -> set[str]:
