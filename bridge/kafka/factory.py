@@ -94,8 +94,7 @@ def read_parked(
     """
     whole = ParkedLedger()
     name = parked_topic_name(config.app, journal)
-    facts = topics.facts([name]).get(name)
-    for shard in range(facts.partitions if facts else 0):
+    for shard in range(topics.partition_count(name)):
         whole.add(parked_store(config, journal, shard, settings).read())
     return whole
 

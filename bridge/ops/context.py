@@ -92,8 +92,7 @@ class JournalContext:
             OperatorError: a cursor was deleted or cannot be decoded.
         """
         topic = cursor_topic_name(self.config.app, self.name)
-        facts = self.topics.facts([topic]).get(topic)
-        shards = range(facts.partitions if facts else 0)
+        shards = range(self.topics.partition_count(topic))
         found = [self.cursor_store(shard).latest_record() for shard in shards]
         return [one for one in found if one is not None and one.cursor.in_use]
 

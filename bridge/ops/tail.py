@@ -32,16 +32,14 @@ def tail_tag(
     topic = context.names.of_tag(tag)
     if topic is None:
         raise ConfigError(f"tag {tag!r} is not relayed", "see topics.include and topics.exclude")
-    facts = context.topics.facts([topic]).get(topic)
-    if facts is None:
+    partitions = context.topics.partition_count(topic)
+    if not partitions:
         raise SetupError(
             f"topic {topic} of tag {tag!r} does not exist",
             "the relay creates it with the first event of this tag; check the tag's spelling",
             code="topic-missing",
         )
-    yield from tail(
-        context.brokers.settings, topic, facts.partitions, from_beginning=from_beginning
-    )
+    yield from tail(context.brokers.settings, topic, partitions, from_beginning=from_beginning)
 
 
 def payload_of(record: LogRecord, decoder: PayloadDecoder) -> bytes | None:

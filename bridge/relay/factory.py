@@ -100,8 +100,7 @@ def assemble_relay(
 
 def _has_cursor(config: Config, journal: str, brokers: Brokers) -> bool:
     topic = cursor_topic_name(config.app, journal)
-    facts = brokers.topics.facts([topic]).get(topic)
-    shards = range(facts.partitions if facts else 0)
+    shards = range(brokers.topics.partition_count(topic))
     return any(StableCursorStore(brokers.settings, topic, shard).latest() for shard in shards)
 
 

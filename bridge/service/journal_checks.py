@@ -268,8 +268,7 @@ class LossReader:
         config = self._config()
         if len(self._stores) < config.relay.shards:
             topic = parked_topic_name(config.app, self._journal)
-            facts = self._context(config).topics.facts([topic]).get(topic)
-            partitions = range(facts.partitions if facts else 0)
+            partitions = range(self._context(config).topics.partition_count(topic))
             self._stores = [parked_store(config, self._journal, one) for one in partitions]
         ledger = ParkedLedger()
         for store in self._stores:

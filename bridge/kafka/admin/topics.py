@@ -216,6 +216,11 @@ class KafkaTopics:
         """Return the facts of the topics that exist."""
         return {name: facts for name, (facts, _) in self.facts_and_settings(names).items()}
 
+    def partition_count(self, name: str) -> int:
+        """Return a topic's number of partitions; 0 if it does not exist."""
+        facts = self.facts([name]).get(name)
+        return facts.partitions if facts else 0
+
     def facts_and_settings(
         self, names: Iterable[str]
     ) -> dict[str, tuple[TopicFacts, dict[str, str]]]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.event_copies import copied_number, copied_rows
 from bridge.errors import UnavailableError
-from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import PartitionId
@@ -44,10 +44,8 @@ class KafkaEventCopies:
             )
 
     def _logs(self) -> OffsetRanges:
-        found = self._topics.facts([self._name]).values()
-        partitions = [(self._name, number) for one in found for number in range(one.partitions)]
-        logs = LogRangeReader(self._settings).ranges(partitions)
-        return {at: (log.start, log.end) for at, log in logs.items()}
+        partitions = self._topics.partition_count(self._name)
+        return read_offset_ranges(self._settings, {self._name: partitions})
 
     def _scan(self, logs: OffsetRanges) -> None:
         new = {at: (max(start, self._scanned.get(at, 0)), end) for at, (start, end) in logs.items()}

@@ -43,8 +43,7 @@ class KafkaPauses:
 
     def partitions(self) -> int:
         """Return the topic's partition count, which is at least the journal's number of shards."""
-        facts = self._topics.facts([self._topic]).get(self._topic)
-        return 0 if facts is None else facts.partitions
+        return self._topics.partition_count(self._topic)
 
     def read(self) -> list[Pause]:
         """Return all pauses, expired ones too, in the order in which they were first written."""

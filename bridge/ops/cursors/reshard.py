@@ -22,7 +22,6 @@ from bridge.errors import OperatorError, SetupError
 from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import parked_store, routing_of
-from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.logs import get_logger
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
@@ -73,7 +72,7 @@ class Resharder:
             return
         position = self._aligned_position() if self.plan.finished else self._align()
         for topic in (self._cursor_topic, self._parked_topic):
-            if self._partitions(topic) < self._shards:
+            if self._context.topics.partition_count(topic) < self._shards:
                 self._context.topics.grow(topic, self._shards)
         self._move(position)
         self._finish(position)
@@ -140,7 +139,8 @@ class Resharder:
         commit_fenced(self._context, shard, change, records)
 
     def _read_plan(self) -> ReshardPlan:
-        stores = map(self._store, range(self._partitions(self._cursor_topic)))
+        shards = range(self._context.topics.partition_count(self._cursor_topic))
+        stores = map(self._context.cursor_store, shards)
         cursors = [cursor for store in stores if (cursor := store.latest()) is not None]
         if not cursors:
             raise OperatorError(
@@ -151,18 +151,11 @@ class Resharder:
             )
         return plan_reshard(self._context.name, cursors, self._shards)
 
-    def _store(self, shard: int) -> KafkaCursorStore:
-        return self._context.cursor_store(shard)
-
     def _ledgers(self) -> dict[int, ParkedLedger]:
         """Return the parked state by partition."""
-        shards = range(self._partitions(self._parked_topic))
+        shards = range(self._context.topics.partition_count(self._parked_topic))
         stores = (parked_store(self._context.config, self._context.name, shard) for shard in shards)
         return dict(enumerate(store.read() for store in stores))
-
-    def _partitions(self, topic: str) -> int:
-        facts = self._context.topics.facts([topic]).get(topic)
-        return 0 if facts is None else facts.partitions
 
     def _identity(self, shard: int) -> JournalIdentity:
         """Return the database identity with this shard's witness."""

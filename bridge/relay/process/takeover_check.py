@@ -49,8 +49,7 @@ class TakeoverCheck:
         self._config = config
         self._journal = journal
         brokers, topic = brokers or brokers_of(config), cursor_topic_name(config.app, journal)
-        facts = brokers.topics.facts([topic]).get(topic)
-        shards = range(facts.partitions if facts else 0)
+        shards = range(brokers.topics.partition_count(topic))
         found = (StableCursorStore(brokers.settings, topic, shard).latest() for shard in shards)
         self._cursors = [cursor for cursor in found if cursor is not None and cursor.in_use]
 
