@@ -4,6 +4,7 @@ The lag is counted in the journal, so a relay that is alive but stuck shows up.
 """
 
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 
 from bridge.config import Config
@@ -63,9 +64,9 @@ LAG_LIMIT = 100_000
 _CURSOR_REREADS = 3
 
 
-@dataclass(frozen=True)
+@dataclass
 class JournalStatus:
-    """The status of one journal.
+    """The status of one journal. After a failed query it keeps the results of the earlier ones.
 
     Attributes:
         ordering: the ordering in use.
@@ -172,47 +173,34 @@ class _Collector:
         self._problems: list[str] = []
 
     def collect(self) -> JournalStatus:
-        settings = self._context.journal
+        config, name, settings = self._context.config, self._context.name, self._context.journal
         cursors = self._cursors()
         found = slowest_cursor(cursors)
         ledger, lost_events = self._parked()
-        seen = _PartialResults()
-        failure = None
-        health = open_journal_health(self._context)
-        try:
-            self._query_identity(health, cursors, seen)
-            self._query_journal(health, found.cursor if found else None, seen)
-        except BridgeError as e:
-            failure = e
-        finally:
-            health.close()
         discovery = discovery_of((one.cursor.position for one in cursors), settings.watermark)
-        return JournalStatus(
-            journal=self._context.name,
+        status = JournalStatus(
+            journal=name,
             database=settings.database,
             layout=settings.layout,
             ordering=discovery.ordering if discovery else settings.effective_ordering,
             cursor=found,
             shards=cursors,
-            relays=relay_group(self._context.config, self._context.name).members(),
-            lag=seen.lag,
-            blockers=seen.blockers,
-            identity_ok=seen.identity_ok,
-            bypassed=seen.bypassed,
-            unmatched=seen.unmatched,
-            outbox=seen.outbox,
-            kept_log=seen.kept_log,
-            standby_slots=seen.standby_slots,
             discovery=discovery,
             parked=summary_of(ledger) if ledger else None,
             lost_events=lost_events,
-            pause=next(iter(pause_store(self._context.config, self._context.name).active()), None),
-            problems=tuple(self._problems),
-            failure=failure,
             backfills_by_id=backfills_by_id(settings),
-            clean_up=seen.clean_up,
-            losses=open_losses(ledger, seen.losses) if ledger else {},
         )
+        with closing(open_journal_health(self._context)) as health:
+            try:
+                self._query_identity(health, status)
+                self._query_journal(health, found.cursor if found else None, status)
+            except BridgeError as e:
+                status.failure = e
+        status.relays = relay_group(config, name).members()
+        status.pause = next(iter(pause_store(config, name).active()), None)
+        status.problems = tuple(self._problems)
+        status.losses = open_losses(ledger, in_database=status.losses) if ledger else {}
+        return status
 
     def _cursors(self) -> list[CommittedCursor]:
         try:
@@ -234,56 +222,38 @@ class _Collector:
             self._problems.append(e.what)
             return None, None
 
-    def _query_identity(
-        self, health: JournalHealth, cursors: Sequence[CommittedCursor], seen: "_PartialResults"
-    ) -> None:
+    def _query_identity(self, health: JournalHealth, status: JournalStatus) -> None:
         """Check every shard: a new primary may cover one shard's cursor and not another's."""
-        for one in cursors:
+        for one in status.shards:
             problem = identity_mismatch(self._context, health, one.cursor)
-            seen.identity_ok = problem is None
+            status.identity_ok = problem is None
             if problem is not None:
                 self._problems.append(problem)
                 return
 
     def _query_journal(
-        self, health: JournalHealth, cursor: Cursor | None, seen: "_PartialResults"
+        self, health: JournalHealth, cursor: Cursor | None, status: JournalStatus
     ) -> None:
-        seen.kept_log = health.kept_log()
-        if seen.kept_log is not None:
+        status.kept_log = health.kept_log()
+        if status.kept_log is not None:
             limit = self._context.journal.kept_log_max_bytes
-            found = retained_wal_problems(self._context.name, seen.kept_log, limit)
+            found = retained_wal_problems(self._context.name, status.kept_log, limit)
             self._problems += [what for what, _ in found]
         if cursor is not None or not self._problems:
-            seen.lag = unpublished_rows(self._context, health, cursor)
-        if cursor is not None and seen.lag is not None and seen.lag.rows:
+            status.lag = unpublished_rows(self._context, health, cursor)
+        if cursor is not None and status.lag is not None and status.lag.rows:
             self._problems += _too_many_missing(self._context.name, cursor.position)
-        seen.standby_slots = health.standby_slots()
-        seen.blockers = health.blockers()
-        seen.outbox = health.outbox(LAG_LIMIT)
-        seen.losses = losses_in_database(self._context.journal, health)
-        seen.clean_up = clean_up_report(self._context)
-        seen.bypassed, seen.unmatched = unseen = unseen_rows(self._context)
-        if seen.bypassed and (finding := bypassed_finding(self._context.name, unseen)):
+        status.standby_slots = health.standby_slots()
+        status.blockers = health.blockers()
+        status.outbox = health.outbox(LAG_LIMIT)
+        status.losses = losses_in_database(self._context.journal, health)
+        status.clean_up = clean_up_report(self._context)
+        status.bypassed, status.unmatched = unseen = unseen_rows(self._context)
+        if status.bypassed and (finding := bypassed_finding(self._context.name, unseen)):
             self._problems.append(finding.what)
         if cursor is not None and not self._problems:
             refusal = id_reuse_problem(self._context, health, cursor)
             self._problems += [refusal.what] if refusal else []
-
-
-@dataclass
-class _PartialResults:
-    """The results of the journal's queries so far, kept if a later query fails."""
-
-    lag: Lag | None = None
-    blockers: Sequence[Blocker] | None = ()
-    identity_ok: bool | None = None
-    bypassed: int | None = None
-    unmatched: int | None = None
-    outbox: OutboxSize | None = None
-    kept_log: RetainedLog | None = None
-    standby_slots: Sequence[StandbySlot] = ()
-    clean_up: CleanUpReport | None = None
-    losses: Losses = field(default_factory=dict)
 
 
 def _too_many_missing(journal: str, position: Position) -> Iterator[str]:
