@@ -2,9 +2,10 @@
 
 import io
 import json
+from collections.abc import Callable
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from fastavro import parse_schema, schemaless_reader, schemaless_writer
 from fastavro.schema import fingerprint, to_parsing_canonical_form
@@ -14,6 +15,7 @@ from bridge.errors import OperatorError
 
 __all__ = ["AvroObject", "Record", "schema_text"]
 
+T = TypeVar("T")
 Record = dict[str, Any]
 """A decoded Avro record."""
 
@@ -42,12 +44,11 @@ class AvroObject:
         schemaless_writer(out, schema, record, strict=True)
         return out.getvalue()
 
-    def decode(self, data: bytes) -> Any:
-        """Decode a record of any known schema.
+    def decode(self, data: bytes, convert: Callable[[Record], T]) -> T:
+        """Decode a record of any known schema, and return `convert(record)`.
 
         Raises:
-            OperatorError: this version does not know the schema.
-            EOFError, ValueError, IndexError, KeyError, TypeError: the bytes are corrupt.
+            OperatorError: this version does not know the schema, or the record is corrupt.
         """
         header = data[:_HEADER_LENGTH]
         schema = self._schemas.get(header)
@@ -59,18 +60,17 @@ class AvroObject:
                 code="state-unreadable",
             )
         body = io.BytesIO(data[_HEADER_LENGTH:])
-        record = schemaless_reader(body, schema, None)
-        if body.tell() < len(data) - _HEADER_LENGTH:
-            raise ValueError("it has trailing bytes")
-        return record
-
-    def unreadable(self, data: bytes, error: Exception) -> OperatorError:
-        """Return the error for a corrupt record."""
-        return OperatorError(
-            f"a {self._what} record of {len(data)} bytes cannot be read ({error})",
-            f"another producer wrote to the {self._what} topic, or it is corrupt; restore it",
-            code="state-unreadable",
-        )
+        try:
+            record: Any = schemaless_reader(body, schema, None)
+            if body.tell() < len(data) - _HEADER_LENGTH:
+                raise ValueError("it has trailing bytes")
+            return convert(record)
+        except (EOFError, ValueError, IndexError, KeyError, TypeError) as e:
+            raise OperatorError(
+                f"a {self._what} record of {len(data)} bytes cannot be read ({e})",
+                f"another producer wrote to the {self._what} topic, or it is corrupt; restore it",
+                code="state-unreadable",
+            ) from e
 
     @cached_property
     def _schemas(self) -> dict[bytes, Any]:

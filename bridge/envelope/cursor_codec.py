@@ -2,7 +2,6 @@
 
 from collections import Counter
 from dataclasses import asdict, fields
-from typing import Any
 
 from bridge.core.model.cursor import (
     Cursor,
@@ -51,10 +50,7 @@ def decode_cursor(data: bytes) -> Cursor:
     Raises:
         OperatorError: the bytes are not a cursor, or this version does not know their schema.
     """
-    try:
-        return _from_record(_AVRO.decode(data))
-    except (EOFError, ValueError, IndexError, KeyError, TypeError) as e:
-        raise _AVRO.unreadable(data, e) from e
+    return _AVRO.decode(data, _from_record)
 
 
 def _to_record(cursor: Cursor) -> Record:
@@ -172,7 +168,7 @@ def _stats(record: Record) -> DiscoveryStats:
     return DiscoveryStats(**{**record, "found": found, "lateness": lateness})
 
 
-def _from_record(record: Any) -> Cursor:
+def _from_record(record: Record) -> Cursor:
     return Cursor(
         app=record["app"],
         journal=record["journal"],

@@ -7,7 +7,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from hashlib import blake2b
 from itertools import groupby
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from bridge.envelope.avro_object import AvroObject, Record
 from bridge.errors import OperatorError
@@ -28,7 +28,6 @@ ID_HEADER = "id"
 _NOTE = "cut-over"
 _SUMMARY = AvroObject("cut-over", "cut-over.avsc")
 _EVENTS = AvroObject("cut-over", "cut-over-events.avsc")
-_DECODE_ERRORS = (EOFError, ValueError, IndexError, KeyError, TypeError)
 
 _PART_BYTES = 60_000
 """The size of a note with events; far below any usual ``max.message.bytes``."""
@@ -106,7 +105,7 @@ class CutOver:
         """Return the journal's cut-over, if any. Raises OperatorError if a note is corrupt."""
         if _NOTE not in notes:
             return None
-        found = _decode(_SUMMARY, notes[_NOTE])
+        found = _SUMMARY.decode(notes[_NOTE], dict)
         names = [f"{_NOTE}/{number}" for number in range(found["parts"])]
         if absent := [name for name in names if name not in notes]:
             raise OperatorError(
@@ -136,7 +135,7 @@ class CutOver:
     def events(self) -> Iterator[ConnectorEvent]:
         """Yield the events that were left to the connector."""
         for part in self.parts:
-            found = _decode(_EVENTS, part)
+            found = _EVENTS.decode(part, dict)
             yield from (ConnectorEvent(found["topic"], **event) for event in found["events"])
 
 
@@ -152,10 +151,3 @@ def encode_events(events: Iterable[ConnectorEvent]) -> Iterator[bytes]:
             part.append({"persistence_id": pid, "sequence_nr": number, "event_id": event_id})
             size += len(pid) + _EVENT_BYTES
         yield _EVENTS.encode({"topic": topic, "events": part})
-
-
-def _decode(codec: AvroObject, data: bytes) -> Any:
-    try:
-        return codec.decode(data)
-    except _DECODE_ERRORS as e:
-        raise codec.unreadable(data, e) from e

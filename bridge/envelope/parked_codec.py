@@ -52,8 +52,6 @@ _BEFORE_TYPE = b"\xff"
 PAUSE_KEY_PREFIX = f"request/{STAND_IN_PREFIX}pause/".encode()
 """The start of the keys of `bridge.envelope.pause_codec`; no entity has such an id."""
 
-_DECODE_ERRORS = (EOFError, ValueError, IndexError, KeyError, TypeError)
-
 
 def truncate_text(text: str) -> str:
     """Truncate a free-text field and escape lone surrogates, so that any record can hold it."""
@@ -210,7 +208,7 @@ class ParkedLedger:
         match kind:
             case b"entity":
                 found, type_ = _parse_key(rest)
-                entity = None if value is None else _decode_entity(value)
+                entity = None if value is None else _ENTITY.decode(value, _entity)
                 entity = entity and entity.with_chunks(self.chunks.get(found))
                 _put(self.entities, found, entity and replace(entity, aggregate_type=type_))
                 if type_ is not None:
@@ -223,11 +221,8 @@ class ParkedLedger:
             case b"note":
                 _put(self.notes, persistence_id_text(rest), value)
             case b"lost":
-                _put(
-                    self.lost,
-                    persistence_id_text(rest),
-                    None if value is None else _decode_runs(_LOST, value),
-                )
+                numbers = None if value is None else _LOST.decode(value, _numbers)
+                _put(self.lost, persistence_id_text(rest), numbers)
             case b"discarded" if (number := rest.rpartition(b"/")[2]).isdigit():
                 pid = rest[: -len(number) - 1]
                 _put(self.discarded, (persistence_id_text(pid), int(number)), request)
@@ -236,7 +231,7 @@ class ParkedLedger:
 
     def _apply_chunk(self, key: ParkingKey, first: int, value: bytes | None) -> None:
         chunks = self.chunks.get(key)
-        if runs := () if value is None else _decode_runs(_CHUNK, value):
+        if runs := () if value is None else _CHUNK.decode(value, _numbers):
             chunks = chunks.put(RunChunk.of(runs)) if chunks else RunChunks((), RunChunk.of(runs))
         else:
             chunks = chunks and chunks.without(first)
@@ -273,27 +268,20 @@ def _put(found: dict[K, V], key: K, value: V | None) -> None:
         found[key] = value
 
 
-def _decode_entity(data: bytes) -> ParkedEntity:
-    try:
-        record = _ENTITY.decode(data)
-        implied = REGISTRY_UNAVAILABLE if _REGISTRY_SENTENCE in record["reason"] else None
-        return ParkedEntity(
-            persistence_id=persistence_id_text(record["persistence_id"]),
-            waiting=_runs(record["waiting"]),
-            order_from=record["order_from"],
-            reason=record["reason"],
-            parked_at_ms=record["parked_at_ms"],
-            reason_code=record.get("reason_code", implied),
-        )
-    except _DECODE_ERRORS as e:
-        raise _ENTITY.unreadable(data, e) from e
+def _entity(record: Record) -> ParkedEntity:
+    implied = REGISTRY_UNAVAILABLE if _REGISTRY_SENTENCE in record["reason"] else None
+    return ParkedEntity(
+        persistence_id=persistence_id_text(record["persistence_id"]),
+        waiting=_runs(record["waiting"]),
+        order_from=record["order_from"],
+        reason=record["reason"],
+        parked_at_ms=record["parked_at_ms"],
+        reason_code=record.get("reason_code", implied),
+    )
 
 
-def _decode_runs(kind: AvroObject, data: bytes) -> Runs:
-    try:
-        return _runs(kind.decode(data)["numbers"])
-    except _DECODE_ERRORS as e:
-        raise kind.unreadable(data, e) from e
+def _numbers(record: Record) -> Runs:
+    return _runs(record["numbers"])
 
 
 def _run_records(runs: Runs) -> list[Record]:
@@ -306,13 +294,12 @@ def _runs(records: list[Record]) -> Runs:
 
 def decode_request(data: bytes) -> ReleaseRequest:
     """Decode a release request; raises `OperatorError` if the record is corrupt."""
-    try:
-        record = _REQUEST.decode(data)
-        return ReleaseRequest(
-            **{**record, "persistence_id": persistence_id_text(record["persistence_id"])}
-        )
-    except _DECODE_ERRORS as e:
-        raise _REQUEST.unreadable(data, e) from e
+    return _REQUEST.decode(data, _request)
+
+
+def _request(record: Record) -> ReleaseRequest:
+    persistence_id = persistence_id_text(record["persistence_id"])
+    return ReleaseRequest(**{**record, "persistence_id": persistence_id})
 
 
 def _unknown_key(key: bytes | None) -> OperatorError:

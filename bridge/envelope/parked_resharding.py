@@ -12,12 +12,9 @@ from bridge.envelope.parked_codec import (
     lost_key,
     request_key,
 )
-from bridge.envelope.records import OutboundRecord
+from bridge.envelope.records import SEND_TIME, OutboundRecord
 
 __all__ = ["copies_for_shard", "tombstones_for_moved"]
-
-_NOW = 0
-"""The Kafka client replaces timestamp 0 with the current time."""
 
 
 def copies_for_shard(
@@ -32,7 +29,7 @@ def copies_for_shard(
     for ledger in ledgers:
         for key, pid, value in _entries(ledger):
             if Shard.of(pid, shards) == shard:
-                yield OutboundRecord(topic, shard, key, value, _NOW, [])
+                yield OutboundRecord(topic, shard, key, value, SEND_TIME, [])
 
 
 def tombstones_for_moved(
@@ -41,7 +38,7 @@ def tombstones_for_moved(
     """Yield tombstones for the entries in `partition` that now belong to another shard."""
     for key, pid, _ in _entries(ledger):
         if Shard.of(pid, shards) != partition:
-            yield OutboundRecord(topic, partition, key, None, _NOW, [])
+            yield OutboundRecord(topic, partition, key, None, SEND_TIME, [])
 
 
 def _entries(ledger: ParkedLedger) -> Iterator[tuple[bytes, str, bytes | None]]:

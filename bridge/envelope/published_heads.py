@@ -8,14 +8,12 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.core.relay.batching import BatchStep, EncodedBlock
-from bridge.envelope.avro_object import AvroObject
-from bridge.envelope.records import OutboundRecord, TopicFacts
+from bridge.envelope.avro_object import AvroObject, Record
+from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts
 
 __all__ = ["HeadRecords", "decode_head", "encode_head"]
 
 _AVRO = AvroObject("published head", "published-head.avsc")
-_NOW = 0
-"""The Kafka client replaces timestamp 0 with the current time."""
 
 
 def encode_head(head: PublishedHead) -> bytes:
@@ -29,13 +27,13 @@ def decode_head(data: bytes) -> PublishedHead:
     Raises:
         OperatorError: the bytes are not a head.
     """
-    try:
-        record = _AVRO.decode(data)
-        bounds = record["holes"]
-        ranges = tuple(zip(bounds[::2], bounds[1::2], strict=True))
-        return PublishedHead(record["last"], IdRanges(ranges))
-    except (EOFError, ValueError, IndexError, KeyError, TypeError) as e:
-        raise _AVRO.unreadable(data, e) from e
+    return _AVRO.decode(data, _head)
+
+
+def _head(record: Record) -> PublishedHead:
+    bounds = record["holes"]
+    ranges = tuple(zip(bounds[::2], bounds[1::2], strict=True))
+    return PublishedHead(record["last"], IdRanges(ranges))
 
 
 class HeadRecords:
@@ -70,4 +68,4 @@ class HeadRecords:
     def _record(self, persistence_id: str, value: bytes) -> OutboundRecord:
         key = persistence_id_bytes(persistence_id)
         partition = partition_of(key, self._topic.partitions)
-        return OutboundRecord(self._topic.name, partition, key, value, _NOW, [])
+        return OutboundRecord(self._topic.name, partition, key, value, SEND_TIME, [])
