@@ -10,8 +10,7 @@ from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.subscription import Subscription
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import DeadLetter, entity_of
-from bridge.projections.stores.memory import MemoryStore
-from bridge.projections.stores.memory_control import MemoryControl
+from bridge.projections.stores.memory import MemoryControl, MemoryStore
 from bridge.projections.worker.applier import Applier
 from tests.simulation.mutation import Mutation
 
