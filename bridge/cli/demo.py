@@ -13,6 +13,8 @@ from bridge.cli.signals import DeferredInterrupt
 
 __all__ = ["EXIT_NOT_CLEAN", "demo"]
 
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
 EXIT_NOT_CLEAN: Final = 1
 
 _EVENTS: Final = 3_000
@@ -54,14 +56,9 @@ def demo(
     up afterwards. Exits with code 1 unless bridge delivered each event exactly once.
     """
     interruption = DeferredInterrupt()
-    from bridge.demo.report import (  # noqa: PLC0415 - slow
-        introduction,
-        progress_text,
-        report_json,
-        report_text,
-    )
-    from bridge.demo.result import DemoProgress  # noqa: PLC0415 - slow
-    from bridge.demo.run import DemoOptions, run_demo  # noqa: PLC0415 - slow
+    from bridge.demo.report import introduction, progress_text, report_json, report_text
+    from bridge.demo.result import DemoProgress
+    from bridge.demo.run import DemoOptions, run_demo
 
     _quiet()
     options = DemoOptions(

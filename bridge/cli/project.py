@@ -2,7 +2,6 @@
 
 import asyncio
 import sys
-from collections.abc import Coroutine
 from contextlib import AsyncExitStack, suppress
 from typing import TYPE_CHECKING
 
@@ -57,7 +56,7 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
 async def _run(
     projection: "Projection", config: "Config", stop: StopRequest, *, until_caught_up: bool
 ) -> None:
-    from bridge.projections.running import run_in_background
+    from bridge.projections.running import first_of, run_in_background
     from bridge.projections.worker.assemble import assemble_worker
 
     loop, port = asyncio.get_running_loop(), None if until_caught_up else config.service.port
@@ -84,7 +83,7 @@ async def _run(
 
         stop.on_stop(end)
         # Leaving the block stops the worker, and cancels a batch that hangs on its database.
-        await _first_of(
+        await first_of(
             stopped.wait(), running.until_caught_up() if until_caught_up else running.ended()
         )
 
@@ -95,16 +94,3 @@ async def _show_progress(worker: "Worker") -> None:
 
     with suppress(BridgeError):  # the worker reports it
         await show_catching_up(lag)
-
-
-async def _first_of(*waits: Coroutine[None, None, object]) -> None:
-    """Wait until the first coroutine returns or raises, and cancel the others."""
-    tasks = [asyncio.create_task(wait) for wait in waits]
-    try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in done:
-            task.result()
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)

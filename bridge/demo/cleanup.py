@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
+from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
@@ -85,28 +86,20 @@ def _delete_all(settings: KafkaSettings, topics: Iterable[str], groups: Iterable
         BridgeError: the brokers cannot be reached, or do not allow it.
     """
     admin = create_client(AdminClient, settings.administrator())
+    delete_topics = partial(admin.delete_topics, request_timeout=CALL_TIMEOUT_S)
+    delete_groups = partial(admin.delete_consumer_groups, request_timeout=COORDINATOR_TIMEOUT_S)
     for topic in topics:
-        _delete(
-            settings,
-            topic,
-            lambda name: admin.delete_topics([name], request_timeout=CALL_TIMEOUT_S),
-        )
+        _delete(settings, topic, delete_topics)
     for group in groups:
-        _delete(
-            settings,
-            group,
-            lambda name: admin.delete_consumer_groups(
-                [name], request_timeout=COORDINATOR_TIMEOUT_S
-            ),
-        )
+        _delete(settings, group, delete_groups)
 
 
 def _delete(
-    settings: KafkaSettings, name: str, request: Callable[[str], Mapping[str, "Future[None]"]]
+    settings: KafkaSettings, name: str, request: Callable[[list[str]], Mapping[str, Future[None]]]
 ) -> None:
     for _ in attempts(Deadline(_RETRY_S), _PAUSE_S):
         try:
-            await_result(request(name)[name], settings=settings)
+            await_result(request([name])[name], settings=settings)
             return
         except KafkaException as e:
             error, code = e, e.args[0].code()

@@ -3,8 +3,8 @@
 import os
 import sqlite3
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, suppress
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -161,7 +161,7 @@ class SqliteDatabase:
 
     def create(self) -> None:
         self._created = self._create_file()
-        with _closing(self.connect()) as session:
+        with closing(self.connect()) as session:
             session.execute("PRAGMA journal_mode = WAL")
             session.create()
 
@@ -206,7 +206,7 @@ class PostgresDatabase:
         self.leftovers = f"schema {schema} (DROP SCHEMA IF EXISTS {self._schemas} CASCADE)"
 
     def create(self) -> None:
-        with _closing(self.connect()) as session:
+        with closing(self.connect()) as session:
             session.execute(f"CREATE SCHEMA {self._schema}")
             self._created = True
             session.create()
@@ -227,7 +227,7 @@ class PostgresDatabase:
     def remove(self) -> None:
         if not self._created:
             return
-        with _closing(self.connect()) as session:
+        with closing(self.connect()) as session:
             limit = f"SET LOCAL lock_timeout = {int(_LOCK_WAIT_S * 1000)}"
             session.execute(f"{limit}; DROP SCHEMA IF EXISTS {self._schemas} CASCADE")
 
@@ -252,14 +252,6 @@ def open_database(url: str, run: str) -> DemoDatabase:
         f"--journal: the demo does not support {scheme or 'this URL'}",
         "give postgresql://user@host/database or sqlite:////path/of/a/new/file",
     )
-
-
-@contextmanager
-def _closing(session: DemoSession) -> Iterator[DemoSession]:
-    try:
-        yield session
-    finally:
-        session.close()
 
 
 def _wall_ms() -> int:

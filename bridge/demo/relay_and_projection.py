@@ -8,6 +8,7 @@ from bridge.demo.background import Background
 from bridge.demo.readmodel import ReadModel
 from bridge.kafka.client.brokers import Brokers
 from bridge.projections import Projection, Running
+from bridge.projections.running import first_of
 from bridge.relay.factory import assemble_relay
 
 __all__ = ["BridgePipeline"]
@@ -78,19 +79,8 @@ class _ProjectionThread:
 
     async def _work(self) -> None:
         async with self._projection.running(self._config, self._brokers) as running:
-            ends = [
-                asyncio.create_task(self._stop.wait()),
-                asyncio.create_task(self._applied_all(running)),
-            ]
-            try:
-                done, _ = await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-            finally:
-                for task in ends:
-                    task.cancel()
-            for task in done:
-                task.result()
+            await first_of(self._stop.wait(), self._applied_all(running))
 
-    async def _applied_all(self, running: Running) -> bool:
+    async def _applied_all(self, running: Running) -> None:
         await self._catch_up.wait()
         await running.until_caught_up()
-        return True

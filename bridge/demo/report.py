@@ -1,11 +1,11 @@
 """The text and JSON output of the demo."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
 from bridge.demo.counts import DeliveryCounts
-from bridge.demo.result import DemoProgress, DemoResult, ReaderResult
+from bridge.demo.result import DemoProgress, DemoResult, ReaderResult, sums
 from bridge.demo.run import DemoOptions
 from bridge.demo.scenario import ACCOUNTS, WRITERS
 from bridge.demo.timestamp_reader import MissedEvent
@@ -52,9 +52,9 @@ def report_text(options: DemoOptions, result: DemoResult) -> str:
         *_table(
             ("read model", "accounts", "deposits", "sum", "accounts wrong"),
             [
-                ("from the journal", *_sums(result.truth), ""),
-                ("the usual way", *_model(result, result.usual)),
-                ("bridge's projection", *_model(result, result.bridge)),
+                ("from the journal", *_cells(sums(result.truth)), ""),
+                ("the usual way", *_cells(result.read_model_of(result.usual))),
+                ("bridge's projection", *_cells(result.read_model_of(result.bridge))),
             ],
         ),
         "",
@@ -117,14 +117,8 @@ def _counts(side: ReaderResult) -> list[str]:
     return [f"{number:,}" for number in numbers]
 
 
-def _sums(balances: Any) -> list[str]:
-    deposits = sum(balance.deposits for balance in balances.values())
-    total = sum(balance.total for balance in balances.values())
-    return [f"{number:,}" for number in (len(balances), deposits, total)]
-
-
-def _model(result: DemoResult, side: ReaderResult) -> list[str]:
-    return [*_sums(side.balances), f"{result.count_wrong_accounts(side):,}"]
+def _cells(numbers: Mapping[str, int]) -> list[str]:
+    return [f"{number:,}" for number in numbers.values()]
 
 
 def _lines_about_loss(options: DemoOptions, result: DemoResult) -> list[str]:

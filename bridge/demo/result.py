@@ -1,13 +1,13 @@
 """The progress and the result of a demo run."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from bridge.demo.counts import Balance, DeliveryCounts, count_wrong_accounts
 from bridge.demo.timestamp_reader import MissedEvent
 
-__all__ = ["DemoProgress", "DemoResult", "ReaderResult"]
+__all__ = ["DemoProgress", "DemoResult", "ReaderResult", "sums"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,49 +60,31 @@ class DemoResult:
     @property
     def clean(self) -> bool:
         """Whether bridge delivered every event once and in order, and its read model is correct."""
-        return (
-            self.bridge.counts.clean
-            and self.verified
-            and not self.count_wrong_accounts(self.bridge)
-        )
+        wrong = count_wrong_accounts(self.bridge.balances, self.truth)
+        return self.bridge.counts.clean and self.verified and not wrong
 
-    def count_wrong_accounts(self, side: ReaderResult) -> int:
-        """Count the accounts with a wrong balance in a reader's read model."""
-        return count_wrong_accounts(side.balances, self.truth)
+    def read_model_of(self, side: ReaderResult) -> dict[str, int]:
+        """Return the `sums` of a reader's read model, and how many of its balances are wrong."""
+        return {**sums(side.balances), "differing": count_wrong_accounts(side.balances, self.truth)}
 
     def as_dict(self) -> dict[str, Any]:
         """Return the result as JSON."""
         return {
             "appended": self.appended,
             "seconds": round(self.seconds, 3),
-            "usual_way": _counts(self.usual.counts),
-            "bridge": {**_counts(self.bridge.counts), "verified": self.verified},
+            "usual_way": asdict(self.usual.counts),
+            "bridge": {**asdict(self.bridge.counts), "verified": self.verified},
             "read_model": {
-                "journal": _sums(self.truth),
-                "usual_way": {
-                    **_sums(self.usual.balances),
-                    "differing": self.count_wrong_accounts(self.usual),
-                },
-                "bridge": {
-                    **_sums(self.bridge.balances),
-                    "differing": self.count_wrong_accounts(self.bridge),
-                },
+                "journal": sums(self.truth),
+                "usual_way": self.read_model_of(self.usual),
+                "bridge": self.read_model_of(self.bridge),
             },
             "clean": self.clean,
         }
 
 
-def _counts(counts: DeliveryCounts) -> dict[str, int]:
-    return {
-        "delivered": counts.delivered,
-        "lost": counts.lost,
-        "duplicated": counts.duplicated,
-        "inverted": counts.inverted,
-        "unexpected": counts.unexpected,
-    }
-
-
-def _sums(balances: Mapping[str, Balance]) -> dict[str, int]:
+def sums(balances: Mapping[str, Balance]) -> dict[str, int]:
+    """Return the totals of a read model."""
     return {
         "accounts": len(balances),
         "deposits": sum(balance.deposits for balance in balances.values()),

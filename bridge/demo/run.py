@@ -4,7 +4,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from bridge.config import Config
@@ -116,51 +116,44 @@ def _everything(database: DemoDatabase) -> list[Deposit]:
         return session.everything()
 
 
+@dataclass
 class _Run:
-    def __init__(
-        self,
-        writers: Writers,
-        reader: TimestampReader,
-        bridge: BridgePipeline,
-        model: ReadModel,
-        show: Callable[[DemoProgress], None],
-    ) -> None:
-        self._writers = writers
-        self._reader = reader
-        self._bridge = bridge
-        self._model = model
-        self._show = show
-        self._began = time.monotonic()
+    writers: Writers
+    reader: TimestampReader
+    bridge: BridgePipeline
+    model: ReadModel
+    show: Callable[[DemoProgress], None]
+    began: float = field(default_factory=time.monotonic)
 
     def write(self) -> float:
         """Wait for the writers, and return how many seconds they took."""
-        while not self._writers.done:
+        while not self.writers.done:
             self._poll()
             time.sleep(_POLL_S)
-        seconds = time.monotonic() - self._began
-        self._reader.finish()
+        seconds = time.monotonic() - self.began
+        self.reader.finish()
         return seconds
 
     def catch_up(self) -> None:
         """Wait until bridge has delivered everything or has stalled."""
-        due, last = len(self._writers.committed), -1
+        due, last = len(self.writers.committed), -1
         deadline = time.monotonic() + _STALLED_S
         while (applied := self._poll().applied) < due and time.monotonic() < deadline:
             if applied > last:
                 last, deadline = applied, time.monotonic() + _STALLED_S
             time.sleep(_POLL_S)
-        self._bridge.finish()
+        self.bridge.finish()
         self._poll()
 
     def result(self, journal: list[Deposit], verified: bool, seconds: float) -> DemoResult:
         """Compare both readers with the journal."""
         keys = [deposit.key for deposit in journal]
         usual = ReaderResult(
-            count_deliveries(keys, [d.key for d in self._reader.arrivals]),
-            fold(self._reader.arrivals),
+            count_deliveries(keys, [d.key for d in self.reader.arrivals]),
+            fold(self.reader.arrivals),
         )
-        balances, arrivals = self._model.read()
-        lost = set[RowKey](keys) - {d.key for d in self._reader.arrivals}
+        balances, arrivals = self.model.read()
+        lost = set[RowKey](keys) - {d.key for d in self.reader.arrivals}
         return DemoResult(
             appended=len(journal),
             seconds=seconds,
@@ -168,19 +161,19 @@ class _Run:
             usual=usual,
             bridge=ReaderResult(count_deliveries(keys, arrivals), balances),
             verified=verified,
-            example=self._reader.example(self._writers.committed, lost),
+            example=self.reader.example(self.writers.committed, lost),
         )
 
     def _poll(self) -> DemoProgress:
-        self._reader.check()
-        self._bridge.check()
-        committed = list(self._writers.committed)
+        self.reader.check()
+        self.bridge.check()
+        committed = list(self.writers.committed)
         progress = DemoProgress(
-            seconds=time.monotonic() - self._began,
+            seconds=time.monotonic() - self.began,
             appended=len(committed),
-            usual=len(self._reader.arrivals),
-            skipped=len(self._reader.skipped(committed)),
-            applied=self._model.applied(),
+            usual=len(self.reader.arrivals),
+            skipped=len(self.reader.skipped(committed)),
+            applied=self.model.applied(),
         )
-        self._show(progress)
+        self.show(progress)
         return progress

@@ -1,11 +1,12 @@
 """The demo's workload: deposits on accounts."""
 
 import json
+import random
 from typing import NamedTuple
 
 from bridge.core.model.rows import RowKey
 
-__all__ = ["ACCOUNTS", "TAG", "WRITERS", "Deposit", "WorkTime", "account", "work_of"]
+__all__ = ["ACCOUNTS", "TAG", "WRITERS", "Deposit", "account", "work_time_s"]
 
 TAG = "accounts"
 
@@ -38,18 +39,11 @@ class Deposit(NamedTuple):
         return int(json.loads(self.payload)["amount"])
 
 
-class WorkTime(NamedTuple):
-    """The range of time that the application spends on an event, in seconds."""
-
-    least_s: float
-    most_s: float
-
-
 def account(number: int) -> str:
     """Return the persistence id of an account."""
     return f"account-{number:02}"
 
 
-def work_of(event: int) -> WorkTime:
-    """Return the work time for the n-th event; one in 25 takes much longer."""
-    return WorkTime(*(_SLOW_S if event % _SLOW_ONE_IN == 0 else _QUICK_S))
+def work_time_s(event: int) -> float:
+    """Return how long the application works on the n-th event; one in 25 takes much longer."""
+    return random.uniform(*(_SLOW_S if event % _SLOW_ONE_IN == 0 else _QUICK_S))

@@ -7,11 +7,12 @@ import threading
 import time
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 
 from bridge.core.model.rows import RowKey
 from bridge.demo.background import Background
 from bridge.demo.databases import DemoDatabase
-from bridge.demo.scenario import ACCOUNTS, WRITERS, account, work_of
+from bridge.demo.scenario import ACCOUNTS, WRITERS, account, work_time_s
 
 __all__ = ["CommittedEvent", "Writers"]
 
@@ -46,7 +47,7 @@ class Writers:
         self._deadline = time.monotonic() + limit_s
         self._stop = threading.Event()
         self._threads = [
-            Background(f"writer-{i}", lambda i=i: self._write(i), self._stop.set)  # type: ignore[misc]
+            Background(f"writer-{i}", partial(self._write, i), self._stop.set)
             for i in range(WRITERS)
         ]
 
@@ -71,13 +72,8 @@ class Writers:
                 pid = random.choice(accounts)
                 key = RowKey(pid, last[pid] + 1)
                 payload = json.dumps({"amount": random.randint(1, 100)})
-                pause_s = random.uniform(*work_of(number))
-                at_ms = session.append(
-                    key,
-                    payload,
-                    lambda pause_s=pause_s: self._stop.wait(pause_s),  # type: ignore[misc]
-                    fair=self._fair,
-                )
+                work = partial(self._stop.wait, work_time_s(number))
+                at_ms = session.append(key, payload, work, fair=self._fair)
                 last[pid] += 1
                 self.committed.append(CommittedEvent(key, at_ms, time.time_ns() // 1_000_000))
 

@@ -1,7 +1,7 @@
 """Run a projection's worker as a background task."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
 from contextvars import Context, copy_context
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from typing import Literal, Protocol
 from bridge.errors import BridgeError, OperatorError
 from bridge.projections.handlers.on_commit import OnCommitBacklog, worker_backlog
 
-__all__ = ["ProjectionHealth", "Runnable", "Running", "run_in_background"]
+__all__ = ["ProjectionHealth", "Runnable", "Running", "first_of", "run_in_background"]
 
 _LAST_BATCH_S = 15.0
 """How long shutdown waits for the batch in flight before it is cancelled and rolled back."""
@@ -140,3 +140,16 @@ async def _as_task(worker: Runnable, context: Context) -> AsyncIterator[Running]
             "the batch in flight was rolled back; use `stop`, or leave the block, to end it",
             code="projection-handler",
         )
+
+
+async def first_of(*waits: Coroutine[None, None, object]) -> None:
+    """Wait until the first coroutine returns or raises, and cancel the others."""
+    tasks = [asyncio.create_task(wait) for wait in waits]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in done:
+            task.result()
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
