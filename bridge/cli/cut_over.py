@@ -10,7 +10,6 @@ from bridge.cli.options import (
     UNCHANGED,
     confirm,
     dry_run_option,
-    if_unknown_option,
     journal_option,
     json_option,
     require_terminal,
@@ -50,7 +49,11 @@ _RESULTS: Final = {
     help="Continue although values or headers differ from the connector's, or a topic has no "
     "record to compare.",
 )
-@if_unknown_option("events from after `bridge init`")
+@click.option(
+    "--if-unknown",
+    type=click.Choice(["skip", "publish"]),
+    help="Decide about events from after `bridge init` whose records retention may have deleted.",
+)
 @click.option(
     "--quiet-period",
     "quiet_period_s",

@@ -40,15 +40,8 @@ _LINE_S: Final = 2.0
 )
 @click.option("--kafka", metavar="HOST:PORT", help="Bootstrap servers of a real Kafka cluster.")
 @json_option
-@click.pass_context
 def demo(
-    context: click.Context,
-    events: int | None,
-    journal: str | None,
-    kafka: str | None,
-    *,
-    fair: bool,
-    as_json: bool,
+    events: int | None, journal: str | None, kafka: str | None, *, fair: bool, as_json: bool
 ) -> None:
     """Compare bridge with a timestamp poller that loses events.
 
@@ -83,7 +76,7 @@ def demo(
     else:
         click.echo(report_text(options, result))
     if not result.clean:
-        context.exit(EXIT_NOT_CLEAN)
+        raise click.exceptions.Exit(EXIT_NOT_CLEAN)
 
 
 def _quiet() -> None:

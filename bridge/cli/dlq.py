@@ -93,11 +93,9 @@ def show(
 @type_option
 @journal_option
 @wait_option
-@click.pass_context
 @pass_state
 def replay(
     state: CliState,
-    context: click.Context,
     persistence_id: str | None,
     *,
     everything: bool,
@@ -127,7 +125,7 @@ def replay(
         how = "" if aggregate_type is None else f" by the type {aggregate_type!r}"
         click.echo(f"journal {name}: nothing is parked{how}")
         return
-    _print_results(context, release(state.config, name, dict.fromkeys(parked), "", wait_s))
+    _print_results(release(state.config, name, dict.fromkeys(parked), "", wait_s))
 
 
 @dlq.command()
@@ -136,11 +134,9 @@ def replay(
 @journal_option
 @click.option("--note", default="", help="The reason, stored in the audit record.")
 @wait_option
-@click.pass_context
 @pass_state
 def discard(
     state: CliState,
-    context: click.Context,
     persistence_id: str,
     sequence_nr: int,
     *,
@@ -163,10 +159,10 @@ def discard(
             f"the first parked event of {persistence_id!r} is {entity.first}, not {sequence_nr}",
             "only the first parked event can be discarded, so that the others stay in order",
         )
-    _print_results(context, release(state.config, name, {entity: sequence_nr}, note, wait_s))
+    _print_results(release(state.config, name, {entity: sequence_nr}, note, wait_s))
 
 
-def _print_results(context: click.Context, results: "ReleaseResults") -> None:
+def _print_results(results: "ReleaseResults") -> None:
     from bridge.ops.dlq.listing import entity_name
     from bridge.ops.text import printable
 
@@ -174,4 +170,4 @@ def _print_results(context: click.Context, results: "ReleaseResults") -> None:
         outcome = "released" if reason is None else f"still parked: {reason}"
         click.echo(f"{entity_name(entity)}: {printable(outcome)}")
     if any(reason is not None for reason in results.values()):
-        context.exit(OperatorError.exit_code)
+        raise click.exceptions.Exit(OperatorError.exit_code)

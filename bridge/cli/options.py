@@ -10,7 +10,6 @@ __all__ = [
     "UNCHANGED",
     "confirm",
     "dry_run_option",
-    "if_unknown_option",
     "journal_option",
     "journals_option",
     "json_option",
@@ -49,12 +48,6 @@ def dry_run_option(meaning: str) -> Callable[[Any], Any]:
 def yes_option(meaning: str = "Skip the confirmation prompt.") -> Callable[[Any], Any]:
     """Return the ``--yes`` option with `meaning` as its help text."""
     return click.option("--yes", is_flag=True, help=meaning)
-
-
-def if_unknown_option(events: str) -> Callable[[Any], Any]:
-    """Return the ``--if-unknown`` option; `events` says which ones it decides about."""
-    meaning = f"Decide about {events} whose records retention may have deleted."
-    return click.option("--if-unknown", type=click.Choice(["skip", "publish"]), help=meaning)
 
 
 def require_terminal(instead: str = "--yes") -> None:

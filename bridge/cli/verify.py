@@ -77,11 +77,9 @@ def _percentage(
     "published before it was turned on.",
 )
 @json_option
-@click.pass_context
 @pass_state
 def verify(
     state: CliState,
-    context: click.Context,
     journal: str | None,
     sample: float | None,
     interval_s: float | None,
@@ -115,7 +113,7 @@ def verify(
         name = state.journal(journal)
         clean = _once(state.config, name, sample or 1.0, as_json, keys_only, write_receipts)
     if not clean:
-        context.exit(EXIT_DIFFERENT)
+        raise click.exceptions.Exit(EXIT_DIFFERENT)
 
 
 def _once(
