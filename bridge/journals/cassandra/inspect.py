@@ -19,19 +19,21 @@ def inspect(session: Session, table: CassandraTable) -> Inspection:
     return Inspection(tuple(_findings(session, table)))
 
 
-def wrong_columns(session: Session, table: CassandraTable) -> list[str]:
+def wrong_columns(session: Session, table: CassandraTable) -> list[Finding]:
     """Describe how the tables differ from the layout; tables that `init` creates may be absent."""
     wanted = table.columns
     found = {name: _columns(session, table, name) for name in wanted}
     if table.layout == "bridge" and not found[table.table]:
         return []
-    return [
+    problems = [
         f"table {name} in keyspace {table.keyspace} lacks {', '.join(sorted(columns - there))}"
         if (there := found[name])
         else f"there is no table {name} in keyspace {table.keyspace}"
         for name, columns in wanted.items()
         if columns - found[name]
     ]
+    hint = "correct keyspace, layout and table in the configuration"
+    return [error(problem, hint) for problem in problems]
 
 
 def has_table(session: Session, table: CassandraTable, name: str) -> bool:
@@ -40,8 +42,7 @@ def has_table(session: Session, table: CassandraTable, name: str) -> bool:
 
 def _findings(session: Session, table: CassandraTable) -> Iterator[Finding]:
     problems = wrong_columns(session, table)
-    for problem in problems:
-        yield error(problem, "correct keyspace, layout and table in the configuration")
+    yield from problems
     missing = [name for name in (table.table, "bridge_state") if not _columns(session, table, name)]
     if missing:
         yield error(f"{' and '.join(missing)} not created yet", "run `bridge init`")

@@ -6,11 +6,11 @@ from functools import partial
 
 from cassandra.cluster import Session
 
-from bridge.errors import SetupError, UnavailableError
+from bridge.errors import UnavailableError
 from bridge.journals.cassandra.inspect import has_table, inspect, wrong_columns
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.journals.ports.findings import Inspection
+from bridge.journals.ports.findings import Inspection, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import holds_events, refuse_role
 
@@ -34,8 +34,9 @@ class CassandraInstaller(Installer):
     def plan(self, relay_role: str | None) -> Sequence[str]:
         _refuse_role(relay_role)
         with self._session() as session:
-            self._precheck(session)
-        return self._statements()
+            refuse(wrong_columns(session, self._table))
+        own = ["make_events", "make_index"] if self._table.layout == "bridge" else []
+        return [*map(self._table.statement, own), self._table.state("make")]
 
     def install(self, relay_role: str | None) -> None:
         for statement in self.plan(relay_role):
@@ -71,10 +72,6 @@ class CassandraInstaller(Installer):
         with self._session() as session:
             return inspect(session, self._table)
 
-    def _statements(self) -> list[str]:
-        own = ["make_events", "make_index"] if self._table.layout == "bridge" else []
-        return [*map(self._table.statement, own), self._table.state("make")]
-
     def _drops(self, *, drop_events: bool) -> list[str]:
         if self._table.layout != "bridge":
             return []
@@ -83,15 +80,6 @@ class CassandraInstaller(Installer):
 
     def _any_event(self) -> str:
         return f"SELECT persistence_id FROM {self._table.full_name} LIMIT 1"
-
-    def _precheck(self, session: Session) -> None:
-        problems = wrong_columns(session, self._table)
-        if problems:
-            raise SetupError(
-                problems[0],
-                "correct keyspace, layout and table in the configuration",
-                code="journal-unfit",
-            )
 
     def _change(self, statement: str) -> None:
         """Change the schema, and wait until all nodes have it."""

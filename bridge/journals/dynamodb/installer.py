@@ -40,14 +40,11 @@ class Change:
 
     def __str__(self) -> str:
         """Return the equivalent shell command."""
-        return f"aws dynamodb {self.operation} --cli-input-json {shlex.quote(self._json)}"
+        request = shlex.quote(json.dumps(self.request))
+        return f"aws dynamodb {self.operation} --cli-input-json {request}"
 
     def send(self, client: Any) -> None:
         getattr(client, self.operation.replace("-", "_"))(**self.request)
-
-    @property
-    def _json(self) -> str:
-        return json.dumps(self.request)
 
 
 class DynamodbInstaller(Installer):
@@ -122,7 +119,7 @@ class DynamodbInstaller(Installer):
             return
         wrong = wrong_keys(found, self._table)
         if wrong is not None:
-            yield error(wrong, "correct layout and table in the configuration")
+            yield wrong
         elif self._table.layout == "bridge" and HEADS_INDEX not in found.indexes:
             yield error(
                 f"table {name} has no index {HEADS_INDEX}: it was not created by `bridge init`",
@@ -199,11 +196,6 @@ def stream_on(table: DynamodbTable, found: TableDescription) -> list[Change]:
 def stream_off(table: DynamodbTable, found: TableDescription) -> list[Change]:
     """Undo `stream_on`."""
     off = {"StreamEnabled": False}
-    changes = [
-        Change("untag-resource", {"ResourceArn": found.arn, "TagKeys": [STREAM_TAG]}),
-    ]
-    if found.stream is not None:
-        changes.insert(
-            0, Change("update-table", {"TableName": table.name, "StreamSpecification": off})
-        )
-    return changes
+    disable = Change("update-table", {"TableName": table.name, "StreamSpecification": off})
+    untag = Change("untag-resource", {"ResourceArn": found.arn, "TagKeys": [STREAM_TAG]})
+    return [untag] if found.stream is None else [disable, untag]

@@ -7,6 +7,7 @@ from typing import Any
 
 from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
+from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.shared.rows.mapper import manifest
 from bridge.journals.watermark.events import converted
 from bridge.writer.aws_errors import dynamodb_errors
@@ -155,18 +156,15 @@ def describe(client: Any, table: DynamodbTable) -> TableDescription:
             "run `bridge init`, or correct region and table",
             code="journal-unfit",
         )
-    wrong = wrong_keys(found, table)
-    if wrong is not None:
-        raise SetupError(
-            wrong, "correct layout and table in the configuration", code="journal-unfit"
-        )
+    refuse([wrong_keys(found, table)])
     return found
 
 
-def wrong_keys(found: TableDescription, table: DynamodbTable) -> str | None:
+def wrong_keys(found: TableDescription, table: DynamodbTable) -> Finding | None:
     """Return how the table's keys differ from the layout's; None if they match."""
     wanted = ((table.entity, "S"), (table.number, "N"))
     if found.keys == wanted:
         return None
     keys = ", ".join(f"{name} ({kind})" for name, kind in found.keys)
-    return f"table {table.name} has the keys {keys}: it does not have layout {table.layout}"
+    what = f"table {table.name} has the keys {keys}: it does not have layout {table.layout}"
+    return error(what, "correct layout and table in the configuration")

@@ -14,7 +14,6 @@ from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
-from bridge.errors import SetupError
 from bridge.journals.gaps.database import TransactionHorizon
 from bridge.journals.generic.inspect import inspect_journal
 from bridge.journals.generic.pages import GenericPageReader
@@ -66,12 +65,10 @@ class GenericDatabase:
     def connect(self) -> None:
         self.close()
         self._session = session = GenericSession(self._url, f"journal {self.display_name}")
-        errors = inspect_journal(session, self._tables).errors
-        if errors:
+        inspection = inspect_journal(session, self._tables)
+        if inspection.errors:
             self.close()
-            raise SetupError(
-                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-            )
+        inspection.require_fit()
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         identity = self._witness.establish(self._live(), cursor.identity if cursor else None)

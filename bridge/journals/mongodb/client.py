@@ -22,9 +22,17 @@ from bridge.drivers.renewable_url import current_url
 from bridge.errors import BridgeError, ConfigError
 from bridge.redact import redact
 
-__all__ = ["Document", "Documents", "MongodbClient", "is_indexed", "mongodb_errors"]
+__all__ = [
+    "Document",
+    "Documents",
+    "MongodbClient",
+    "MongodbDatabase",
+    "is_indexed",
+    "mongodb_errors",
+]
 
 Document = Mapping[str, Any]
+MongodbDatabase = Database[dict[str, Any]]
 Documents = Collection[dict[str, Any]]
 
 _REQUEST_MS = 15_000
@@ -66,7 +74,7 @@ class MongodbClient:
         self._url = url
         self._client: MongoClient[dict[str, Any]] | None = None
 
-    def database(self) -> Database[dict[str, Any]]:
+    def database(self) -> MongodbDatabase:
         """Return the database named in the URL.
 
         Raises:

@@ -4,15 +4,16 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
-from typing import Any
 
-from pymongo.database import Database
-
-from bridge.errors import SetupError
-from bridge.journals.mongodb.client import MongodbClient, is_indexed, mongodb_errors
+from bridge.journals.mongodb.client import (
+    MongodbClient,
+    MongodbDatabase,
+    is_indexed,
+    mongodb_errors,
+)
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.state import STATE
-from bridge.journals.ports.findings import Finding, Inspection, error, warning
+from bridge.journals.ports.findings import Finding, Inspection, error, refuse, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import compacted, holds_events, refuse_role
 
@@ -80,17 +81,11 @@ class MongodbInstaller(Installer):
 
     def inspect(self) -> Inspection:
         with self._database() as database:
-            return inspect(database, self._collection)
+            return Inspection(tuple(_findings(database, self._collection)))
 
-    def _missing(self, database: Database[dict[str, Any]]) -> dict[str, list[tuple[str, int]]]:
+    def _missing(self, database: MongodbDatabase) -> dict[str, list[tuple[str, int]]]:
         """Return the keys of the indexes to create, by name."""
-        problem = layout_problem(database, self._collection)
-        if problem is not None:
-            raise SetupError(
-                problem,
-                "correct database, layout and table in the configuration",
-                code="journal-unfit",
-            )
+        refuse([layout_problem(database, self._collection)])
         wanted = {_TIME_INDEX: self._collection.time_index}
         if self._collection.layout == "bridge":
             wanted["bridge_by_entity"] = self._collection.entity_index
@@ -98,7 +93,7 @@ class MongodbInstaller(Installer):
         return {name: keys for name, keys in wanted.items() if not is_indexed(events, keys)}
 
     @contextmanager
-    def _database(self) -> Iterator[Database[dict[str, Any]]]:
+    def _database(self) -> Iterator[MongodbDatabase]:
         with (
             closing(MongodbClient(self._url)) as client,
             mongodb_errors(f"journal {self._relay[1]}"),
@@ -106,30 +101,26 @@ class MongodbInstaller(Installer):
             yield client.database()
 
 
-def inspect(database: Database[dict[str, Any]], collection: MongodbCollection) -> Inspection:
-    return Inspection(tuple(_findings(database, collection)))
-
-
-def layout_problem(database: Database[dict[str, Any]], collection: MongodbCollection) -> str | None:
+def layout_problem(database: MongodbDatabase, collection: MongodbCollection) -> Finding | None:
     """Return why a collection does not fit the layout; one that `init` creates may be absent."""
+    hint = "correct database, layout and table in the configuration"
     event = database[collection.name].find_one()
     if event is None:
-        if collection.layout == "bridge" or _exists(database, collection.name):
+        if collection.layout == "bridge" or collection.name in database.list_collection_names():
             return None
-        return f"there is no collection {collection.name} in database {database.name}"
+        return error(f"there is no collection {collection.name} in database {database.name}", hint)
     try:
         collection.rows(event)
     except (AttributeError, KeyError, TypeError, ValueError) as e:
-        return f"collection {collection.name} does not have layout {collection.layout}: {e!r}"
+        what = f"collection {collection.name} does not have layout {collection.layout}: {e!r}"
+        return error(what, hint)
     return None
 
 
-def _findings(
-    database: Database[dict[str, Any]], collection: MongodbCollection
-) -> Iterator[Finding]:
+def _findings(database: MongodbDatabase, collection: MongodbCollection) -> Iterator[Finding]:
     problem = layout_problem(database, collection)
     if problem is not None:
-        yield error(problem, "correct database, layout and table in the configuration")
+        yield problem
         return
     events = database[collection.name]
     if not is_indexed(events, collection.entity_index):
@@ -150,7 +141,3 @@ def _findings(
             "ones, which are published",
             "let the application read an entity again after a failed append",
         )
-
-
-def _exists(database: Database[dict[str, Any]], name: str) -> bool:
-    return name in database.list_collection_names()

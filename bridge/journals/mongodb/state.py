@@ -1,13 +1,10 @@
 """`bridge_state` in MongoDB: a `StateTable`."""
 
 from collections.abc import Mapping
-from typing import Any
-
-from pymongo.database import Database
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import SetupError, UnavailableError
-from bridge.journals.mongodb.client import mongodb_errors
+from bridge.journals.mongodb.client import MongodbDatabase, mongodb_errors
 from bridge.journals.ports.state import StateChange
 
 __all__ = ["STATE", "MongodbState"]
@@ -25,22 +22,20 @@ class MongodbState:
         self._key = {"_id": "/".join(relay)}
         self._established = ""
 
-    def identity(
-        self, database: Database[dict[str, Any]], _: JournalIdentity | None
-    ) -> JournalIdentity:
+    def identity(self, database: MongodbDatabase, _: JournalIdentity | None) -> JournalIdentity:
         self._established = self._system(database)
         return JournalIdentity(self._established, 0, None)
 
-    def read(self, database: Database[dict[str, Any]]) -> Mapping[str, str]:
+    def read(self, database: MongodbDatabase) -> Mapping[str, str]:
         with mongodb_errors("reading the witness"):
             return database[STATE].find_one(self._key) or {}
 
-    def update(self, database: Database[dict[str, Any]], change: StateChange) -> None:
+    def update(self, database: MongodbDatabase, change: StateChange) -> None:
         if values := change(self.read(database)):
             with mongodb_errors("writing a witness"):  # one document, so they change together
                 database[STATE].update_one(self._key, {"$set": values}, upsert=True)
 
-    def require_unchanged(self, database: Database[dict[str, Any]]) -> None:
+    def require_unchanged(self, database: MongodbDatabase) -> None:
         """Raise unless the collection is the one that `identity` saw last."""
         if self._system(database) != self._established:
             raise UnavailableError(
@@ -49,7 +44,7 @@ class MongodbState:
                 code="database-unavailable",
             )
 
-    def _system(self, database: Database[dict[str, Any]]) -> str:
+    def _system(self, database: MongodbDatabase) -> str:
         """Return the collection's UUID, which changes when it is recreated.
 
         Compatible servers may have none; then only the witness detects a replacement.

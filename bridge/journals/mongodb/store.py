@@ -7,7 +7,6 @@ from itertools import chain
 from typing import Any
 
 from bson import Decimal128
-from pymongo.database import Database
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.limits import MAX_ID_BYTES
@@ -26,6 +25,7 @@ from bridge.journals.mongodb.client import (
     Document,
     Documents,
     MongodbClient,
+    MongodbDatabase,
     is_indexed,
     mongodb_errors,
 )
@@ -71,7 +71,7 @@ class MongodbStore:
         self._client = MongodbClient(url)
         self._state = MongodbState(relay, collection.name)
         self._witness = Witness(self._state, shard=shard)
-        self._database: Database[dict[str, Any]] | None = None
+        self._database: MongodbDatabase | None = None
         self._ordering = ordering
         self._stream = ChangeStream(
             self._documents, collection, lambda: self._state.require_unchanged(self._connected())
@@ -209,7 +209,7 @@ class MongodbStore:
     def _documents(self) -> Documents:
         return self._connected()[self._collection.name]
 
-    def _connected(self) -> Database[dict[str, Any]]:
+    def _connected(self) -> MongodbDatabase:
         if self._database is None:
             raise not_connected(self.display_name)
         return self._database
