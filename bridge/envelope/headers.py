@@ -27,7 +27,6 @@ __all__ = [
     "TIME_INDEX",
     "TRANSACTION_HEADER",
     "TYPE_INDEX",
-    "Envelope",
     "Header",
     "HeaderFactory",
     "HeaderNameError",
@@ -43,11 +42,6 @@ __all__ = [
 Header = tuple[str, str | bytes | None]
 """Name and value. A value is bytes only if it holds U+0000: see `encode_nul_values`. Only format
 ``debezium`` writes null values.
-"""
-
-Envelope = tuple[bytes, int, list[Header], int]
-"""The parts that all records of a row share: the key (the persistence id in UTF-8), its
-non-negative hash, the headers, and an upper bound on the headers' encoded size.
 """
 
 LATE_HEADER = ("bridge_late", "true")
@@ -168,8 +162,11 @@ class HeaderFactory:
         self._framed_name = lru_cache(_MAX_NAMES)(_framed_name)
         self._last_time = (0, _time_header(0))
 
-    def envelope(self, row: JournalRow) -> "Envelope":
-        """Return a row's key and headers. Raises UnicodeEncodeError or ReservedHeaderError."""
+    def envelope(self, row: JournalRow) -> tuple[bytes, int, list[Header], int]:
+        """Return a row's key, its non-negative hash, its headers, and a bound on their size.
+
+        All records of the row share them. Raises UnicodeEncodeError or ReservedHeaderError.
+        """
         key, kind_key = row.persistence_id.encode(), (row.event_type, row.content_type, row.tags)
         kind = self._kinds.get(kind_key) or self._kind(kind_key)
         [headers] = self.headers((row,), (kind,))

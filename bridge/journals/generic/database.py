@@ -5,7 +5,7 @@ looks for it, and at the limit the relay reads nothing that would add more. With
 ordering no transaction can hold an id below a visible row, so a missing id was deleted.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from sqlalchemy import func, literal, literal_column, select, true, union_all
 from sqlalchemy.sql.elements import ColumnElement
@@ -42,22 +42,15 @@ class GenericDatabase:
 
     Args:
         relay: (app, journal).
-        token: creates witnesses; only tests replace it.
     """
 
     def __init__(
-        self,
-        relay: tuple[str, str],
-        url: str,
-        tables: BridgeTables,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
+        self, relay: tuple[str, str], url: str, tables: BridgeTables, shard: int = 0
     ) -> None:
         self._url = url
         self._tables = tables
-        self._state = GenericState(self._tables, relay, token)
-        self._witness = Witness(self._state, token, shard)
-        self._token = token
+        self._state = GenericState(self._tables, relay)
+        self._witness = Witness(self._state, shard=shard)
         self._session: GenericSession | None = None
         self._reader: GenericPageReader | None = None
         self.display_name = self._tables.events.fullname
@@ -134,7 +127,7 @@ class GenericDatabase:
 
     def make_durable(self) -> None:
         """Commit a write: when it is acknowledged, all earlier commits are on disk too."""
-        self._state.write(self._live(), _FLUSHED, self._token())
+        self._state.write(self._live(), _FLUSHED, new_token())
 
     def take_fence(self) -> TransactionHorizon | None:
         return None if self._tables.counter is None else EmptyHorizon()

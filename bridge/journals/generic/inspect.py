@@ -44,13 +44,13 @@ def _check_tables(inspector: Inspector, tables: BridgeTables) -> Iterator[Findin
         if not inspector.has_table(table.name, schema=table.schema):
             yield error(f"table {table.fullname} does not exist", "run `bridge init`")
             continue
-        existing_ids: dict[str, Any] = {
+        columns: dict[str, Any] = {
             column["name"]: column for column in inspector.get_columns(table.name, table.schema)
         }
         for column in table.columns:
-            if column.name not in existing_ids:
+            if column.name not in columns:
                 yield error(f"{table.fullname}: column {column.name}: no such column", "add it")
-        if table is tables.events and (id_ := existing_ids.get("ordering")):
+        if table is tables.events and (id_ := columns.get("ordering")):
             yield from _check_id(inspector, table, id_, counted=tables.counter is not None)
 
 

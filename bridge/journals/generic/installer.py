@@ -1,7 +1,7 @@
 """The generic `Installer`: it creates bridge's own tables, and nothing else."""
 
-from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Sequence
+from contextlib import closing
 from functools import partial
 
 from sqlalchemy import Connection, delete, func, insert, select
@@ -59,8 +59,8 @@ class GenericInstaller(Installer):
         _refuse_role(relay_role)
         events, state = self._tables.events, self._tables.state
         with self._session() as session, session.transaction() as connection:
-            existing_ids = connection.dialect.has_table
-            if existing_ids(connection, events.name, schema=events.schema):
+            has_table = connection.dialect.has_table
+            if has_table(connection, events.name, schema=events.schema):
                 if (
                     not drop_events
                     and connection.execute(select(events.c.ordering).limit(1)).first()
@@ -69,7 +69,7 @@ class GenericInstaller(Installer):
                 events.drop(connection)
             if self._tables.counter is not None:
                 self._tables.counter.drop(connection, checkfirst=True)
-            if existing_ids(connection, state.name, schema=state.schema):
+            if has_table(connection, state.name, schema=state.schema):
                 for app, journal in (self._relay, ("", events.name)):
                     mine = (state.c.app == app) & (state.c.journal == journal)
                     connection.execute(delete(state).where(mine))
@@ -87,8 +87,5 @@ class GenericInstaller(Installer):
         last = connection.execute(select(func.max(self._tables.events.c.ordering))).scalar()
         connection.execute(insert(counter), {"id": 1, "last": last or 0})
 
-    @contextmanager
-    def _session(self) -> Iterator[GenericSession]:
-        session = GenericSession(self._url, f"journal {self._tables.events.fullname}")
-        with closing(session):
-            yield session
+    def _session(self) -> closing[GenericSession]:
+        return closing(GenericSession(self._url, f"journal {self._tables.events.fullname}"))

@@ -48,7 +48,7 @@ class GenericSession:
         self._url = url = current_url(url)
         self._doing = doing
         parsed = sqlalchemy_url(url.removeprefix(GENERIC_PREFIX), "the journal's URL")
-        self.server = server = server_of(parsed.get_backend_name())
+        self.server = server = _SERVERS.get(parsed.get_backend_name(), Server())
         if server.driver and "+" not in parsed.drivername:
             parsed = parsed.set(drivername=f"{parsed.drivername}+{server.driver}")
         options = {"isolation_level": server.isolation} if server.isolation else {}
@@ -197,8 +197,3 @@ _SERVERS: Final[Mapping[str, Server]] = {
     ),
     "sqlite": Server(on_connect="PRAGMA synchronous = EXTRA"),
 }
-
-
-def server_of(dialect: str) -> Server:
-    """Return the settings for a SQLAlchemy dialect name."""
-    return _SERVERS.get(dialect, Server())

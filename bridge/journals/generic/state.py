@@ -4,7 +4,7 @@ No identifier is available on every server, so the database gets a random one. A
 the same one, and only the missing witness reveals it.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from sqlalchemy import Connection, insert, select, update
 from sqlalchemy.exc import IntegrityError
@@ -22,15 +22,12 @@ _SYSTEM = "system"
 
 
 class GenericState:
-    """The rows of one relay, (app, journal); `token` creates the database's identifier."""
+    """The rows of one relay, (app, journal)."""
 
-    def __init__(
-        self, tables: BridgeTables, relay: tuple[str, str], token: Callable[[], str] = new_token
-    ) -> None:
+    def __init__(self, tables: BridgeTables, relay: tuple[str, str]) -> None:
         self.relay = relay
         self._table = tables.state
         self._about = ("", tables.events.name)
-        self._token = token
 
     def identity(
         self, session: GenericSession, expected: JournalIdentity | None
@@ -54,7 +51,7 @@ class GenericState:
             return found
         try:
             with session.transaction() as connection:
-                self._put(connection, self._about, {_SYSTEM: self._token()})
+                self._put(connection, self._about, {_SYSTEM: new_token()})
         except IntegrityError:  # another relay was quicker
             pass
         return self.system(session)

@@ -90,7 +90,6 @@ class Rebuild:
     def __init__(
         self, projection: ProjectionSpec, config: Config, repairs: Repairs, cut: SubscribedTopics
     ) -> None:
-        self._projection = projection
         self._name = projection.name
         self._store = projection.store
         self._config = config

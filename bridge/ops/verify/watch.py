@@ -12,7 +12,7 @@ from typing import Self
 
 from bridge.config import Config
 from bridge.journals.registry import purged_keys
-from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.client.brokers import brokers_of
 from bridge.ops.audit.losses import known_losses
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 from bridge.ops.context import JournalContext
@@ -47,7 +47,6 @@ class VerifyWatcher:
     Args:
         sample: the fraction of entities whose whole history each round compares: from 0 (only new
             events) to 1 (everything).
-        brokers: overrides the configured brokers.
         keys_only: do not compare payloads, types and times.
     """
 
@@ -57,12 +56,11 @@ class VerifyWatcher:
         journal: str,
         sample: float,
         progress: ProgressCallback = no_progress,
-        brokers: Brokers | None = None,
         *,
         keys_only: bool = False,
     ) -> None:
         self._keys_only = keys_only
-        self._context = JournalContext(config, journal, brokers or brokers_of(config))
+        self._context = JournalContext(config, journal, brokers_of(config))
         # Without numbers in the table, nothing less than a full comparison finds a row's record.
         self._sample = 1.0 if self._context.journal.capabilities.numbers_events else sample
         self._progress = progress
