@@ -11,13 +11,8 @@ from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
 from bridge.django.dump_contents import changed_tables, contents_of, models_by_table
 from bridge.django.flushing import flushed_projections
-from bridge.django.table_names import (
-    FROM_START,
-    count_rows,
-    is_own,
-    savepoint,
-    table_of,
-)
+from bridge.django.table_names import FROM_START, count_rows, savepoint, table_of
+from bridge.drivers.written_tables import is_own
 
 __all__ = ["OFFSETS", "check_load", "checked_dump"]
 

@@ -11,17 +11,7 @@ from typing import Any, Final
 from django.db import DatabaseError
 from django.db.transaction import atomic
 
-from bridge.drivers.written_tables import is_own, written_tables
-
-__all__ = [
-    "FROM_START",
-    "count_rows",
-    "is_own",
-    "quoted",
-    "savepoint",
-    "table_of",
-    "written_tables",
-]
+__all__ = ["FROM_START", "count_rows", "quoted", "savepoint", "table_of"]
 
 FROM_START: Final = ""
 """Stands in place of a table: the projection's tables have been recorded since its first event."""

@@ -15,7 +15,8 @@ from sqlalchemy import BigInteger, Column, MetaData, Table, select, update
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from bridge.django.table_names import FROM_START, is_own, quoted, savepoint, written_tables
+from bridge.django.table_names import FROM_START, quoted, savepoint
+from bridge.drivers.written_tables import is_own, written_tables
 from bridge.errors import BridgeError, OperatorError
 from bridge.logs import get_logger
 from bridge.projections.stores.control import PartitionStart, TagTopics

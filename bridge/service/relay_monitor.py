@@ -100,9 +100,8 @@ class RelayMonitor:
 
     def checking(self) -> AbstractContextManager[None]:
         """Run the checks while the block runs."""
-        state = PeriodicCheck(
-            "the state", self.health, _LOG_INTERVAL_S
-        )  # logs changes even without probes
+        # This one logs changes even without probes.
+        state = PeriodicCheck("the state", self.health, _LOG_INTERVAL_S)
         measurements = (self._lag, self._bypassed, self._losses, self._standbys)
         return run_checks(self._contact, self._members, *measurements, state)
 

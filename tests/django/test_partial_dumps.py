@@ -14,7 +14,7 @@ from django.test import TransactionTestCase
 from bridge.core.projection.offsets import PartitionKey
 from bridge.django import DjangoStore
 from bridge.django.models import ProjectionOffset, ProjectionTable
-from bridge.django.table_names import written_tables
+from bridge.drivers.written_tables import written_tables
 from bridge.errors import OperatorError
 from bridge.projections import Projection, SqlStore
 from bridge.projections.repairs import Repairs

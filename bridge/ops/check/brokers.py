@@ -40,9 +40,7 @@ def check_brokers(topics: KafkaTopics) -> Iterator[CheckResult]:
         brokers = topics.broker_settings()
     except AclError as e:
         what = "ACL DescribeConfigs on the cluster is missing: the brokers' version is not known"
-        yield CheckResult(
-            "warning", ABOUT, what, "grant it; `bridge acls` prints all ACLs", code=e.code
-        )
+        yield CheckResult("warning", ABOUT, what, _HINT, code=e.code)
         return
     except SetupError as e:  # a managed cluster may refuse the request
         yield CheckResult(

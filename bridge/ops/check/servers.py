@@ -13,12 +13,7 @@ from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
 from bridge.kafka.admin.topic_requirements import missing_topic, topic_risks, uneven_partitions
-from bridge.kafka.admin.topics import (
-    cursor_topic_name,
-    dead_letter_topic_name,
-    heads_topic_name,
-    parked_topic_name,
-)
+from bridge.kafka.admin.topics import cursor_topic_name, heads_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import kafka_settings, kafka_topics, routing_of
 from bridge.kafka.state.cursors import CommittedCursor
@@ -88,7 +83,7 @@ def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResul
         yield from catch_errors(about, _check_clean_up(context))
     yield from (found for found, _ in zone_problems(context.journal, about, now_ms))
     if unseen := bypassed_finding(context.name, unseen_rows(context)):
-        yield CheckResult(unseen.severity, about, unseen.what, unseen.hint)
+        yield result_of_finding(about, unseen)
 
 
 def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
@@ -160,7 +155,7 @@ class _JournalTopics:
         }
         if not self._context.journal.capabilities.has_commit_order:
             compacted[heads_topic_name(app, name)] = "published head"
-        dead_letters = dead_letter_topic_name(app, name)
+        dead_letters = self._context.dead_letter_topic
         found = self._context.topics.facts_and_settings([*compacted, dead_letters])
         shards, defaults = self._context.config.relay.shards, self._context.topics.defaults
         for topic, kind in compacted.items():

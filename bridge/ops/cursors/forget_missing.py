@@ -1,6 +1,7 @@
 """`bridge cursors forget-missing`: expire gaps if the database hides its open transactions."""
 
 from collections.abc import Mapping
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
@@ -61,12 +62,10 @@ class MissingIdExpirer:
 
     def _require_caught_up(self, cursor: Cursor | None) -> None:
         position = self._position(cursor)
-        journal = self._context.open_probe(cursor.shard if cursor else 0, writes_checkpoint=True)
-        try:
+        shard = cursor.shard if cursor else 0
+        with closing(self._context.open_probe(shard, writes_checkpoint=True)) as journal:
             journal.attach(cursor)
             waits = bool(journal.read(position, settle=False).rows)
-        finally:
-            journal.close()
         if waits:
             raise OperatorError(
                 f"journal {self._context.name}: there are unpublished rows, which may have "

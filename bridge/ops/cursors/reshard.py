@@ -1,6 +1,7 @@
 """`bridge cursors reshard`: execute a plan of `bridge.core.relay.resharding`."""
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
@@ -159,11 +160,8 @@ class Resharder:
 
     def _identity(self, shard: int) -> JournalIdentity:
         """Return the database identity with this shard's witness."""
-        journal = self._context.open_probe(shard)
-        try:
+        with closing(self._context.open_probe(shard)) as journal:
             return journal.attach(None).identity
-        finally:
-            journal.close()
 
     def _require_even_topics(self) -> None:
         dead_letters = self._context.dead_letter_topic

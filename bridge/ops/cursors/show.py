@@ -60,7 +60,7 @@ def slowest_cursor(found: list[CommittedCursor]) -> CommittedCursor | None:
 
 def cursor_json(found: CommittedCursor) -> dict[str, Any]:
     """Return a cursor as JSON, without its digests and with positions as strings."""
-    cursor, identity = found.cursor, found.cursor.identity
+    cursor = found.cursor
     return {
         "offset": found.offset,
         "recorded_at_ms": found.timestamp_ms,
@@ -72,12 +72,7 @@ def cursor_json(found: CommittedCursor) -> dict[str, Any]:
         "rows": cursor.rows,
         "origin": str(cursor.origin),
         "position": str(cursor.position),
-        "identity": {
-            "system": identity.system,
-            "timeline": identity.timeline,
-            "witness": identity.witness,
-            "log": identity.log,
-        },
+        "identity": asdict(cursor.identity),
         "topics": [_topic_json(topic) for topic in cursor.topics],
         "routing": cursor.routing and _routing_json(cursor.routing),
     }

@@ -12,7 +12,6 @@ from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.envelope.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger
-from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import read_partition
 from bridge.ops.context import JournalContext
@@ -65,9 +64,8 @@ def dead_letters(
     topic, which may take a while.
     """
     context = JournalContext(config, journal)
-    name = dead_letter_topic_name(config.app, journal)
-    topics = context.topics
-    topic = topics.identities([name]).get(name)
+    name = context.dead_letter_topic
+    topic = context.topics.identities([name]).get(name)
     if topic is None:
         return
     key = persistence_id_bytes(entity.persistence_id)

@@ -10,7 +10,7 @@ from bridge.django.flushing import forget_restored
 from bridge.django.management.extending import extended_command
 from bridge.django.partial_dumps import OFFSETS, check_load
 from bridge.django.routing import PROJECTION, is_routed_to
-from bridge.django.table_names import written_tables
+from bridge.drivers.written_tables import written_tables
 
 __all__ = ["Command"]
 
