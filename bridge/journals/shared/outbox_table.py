@@ -1,11 +1,25 @@
-"""The part of the `OutboxTable` port that PostgreSQL and MySQL share."""
+"""The part of the `OutboxTable` port that PostgreSQL and MySQL share.
+
+A receipt says that a relay has read a row from the log, and under which sequence number. Receipts
+share the backfill's table `bridge_before`, whose column names do not fit them. The format is
+released. The number column is `first_nr` on PostgreSQL, and `sequence_nr` on MySQL:
+
+    entry               persistence_id           number column
+    row of a backfill   DIGEST                   its sequence number
+    receipt             read:DIGEST              minus its sequence number
+    receipt of 0.4.0    read:DIGEST              minus the hour of the read, counted from 1970
+    receipt of `verify` read:DIGEST              minus the Unix time in seconds
+    bundle of receipts  reads N DIGEST DIGEST …  minus N, the first of consecutive numbers
+
+The prefix keeps a backfill from joining a receipt, and the sign keeps it from counting one.
+"""
 
 import json
 import re
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from bridge.core.clean_up import UNNUMBERED, OldRow
 from bridge.core.model.cursor import JournalIdentity
@@ -29,6 +43,7 @@ __all__ = [
     "EVENT_ROWS",
     "RECEIPT_PREFIX",
     "UNMARKED",
+    "ListedRow",
     "SqlOutboxTable",
     "warn_of_no_receipts",
     "whole_row",
@@ -41,16 +56,12 @@ EVENT_ROWS: Final = 200
 """Rows that are fetched at a time with their payloads."""
 
 RECEIPT_PREFIX: Final = "read:"
-"""Precedes a receipt's digest in `bridge_before`, so that no backfill joins it.
-
-Its number is negated, so that no backfill counts it.
-"""
 
 _BUNDLED_FROM: Final = 1_000
 """The receipts of so large a page share rows, which the clean-up splits after the backlog."""
 
 _MAX_HOUR: Final = 10_000_000
-"""Release 0.4.0 stored the hour of the read, counted from 1970, in place of a receipt's number."""
+"""Separates the hours of 0.4.0 from the later numbers, which are times in seconds or more."""
 
 UNMARKED: Final = "^(false|0|)$|^[01][0-9]{3}-"
 """Matches the text of an unset flag or time. Some languages write an early date for none."""
@@ -59,6 +70,18 @@ _UNSENDABLE = re.compile(r"[\0\ud800-\udfff]")
 
 _log = get_logger("bridge.journals")
 _log_limiter = LogRateLimiter(600.0)
+
+
+class ListedRow(NamedTuple):
+    """The columns that describe an old row in a listing; `is_null` refers to its payload."""
+
+    digest: str | None
+    event_id: str | None
+    persistence_id: str | None
+    tags: str | None
+    is_sent: int
+    is_null: int
+    numbers: object
 
 
 def warn_of_no_receipts(display_name: str, cause: str) -> None:
@@ -197,22 +220,10 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
     def _highest_copied(self, position: Position) -> int:
         """Implement `highest_read` for the trigger."""
 
-    def _old_row(
-        self,
-        location: Sequence[Any],
-        key: str | None,
-        event_id: str | None,
-        persistence_id: str | None,
-        tags: str | None,
-        is_sent: int,
-        is_null: int,
-        numbers: object,
-    ) -> OldRow:
-        """Convert the columns of the statement `old_rows`."""
-        names = key or "", event_id or "", persistence_id or ""
-        known = self._read_tags(tags) or ()
-        found = self._numbers(numbers)
-        return OldRow(tuple(location), *names, known, bool(is_sent), found, bool(is_null))
+    def _old_row(self, location: tuple[Any, ...], row: ListedRow) -> OldRow:
+        names = row.digest or "", row.event_id or "", row.persistence_id or ""
+        tags, numbers = self._read_tags(row.tags) or (), self._numbers(row.numbers)
+        return OldRow(location, *names, tags, bool(row.is_sent), numbers, bool(row.is_null))
 
     def _numbers(self, column: object) -> tuple[int, ...]:
         """Parse NULL, a number, or several with commas."""

@@ -32,6 +32,7 @@ from bridge.journals.shared.outbox_table import (
     EVENT_ROWS,
     RECEIPT_PREFIX,
     UNMARKED,
+    ListedRow,
     SqlOutboxTable,
     warn_of_no_receipts,
     whole_row,
@@ -44,14 +45,6 @@ __all__ = ["MysqlOutboxTable"]
 _FILE = "outbox_table"
 _STATEMENT_BYTES = 524_288
 _SENT_KEY = fragment("event_key", event_id="sent.event_id", id="sent.id", digest="sent.digest")
-_FRAGMENTS = (
-    "described",
-    "digests",
-    "not_repeated",
-    "copied_number",
-    "backfill_number",
-    "logged_numbers",
-)
 
 
 def _reader(table: MysqlTable) -> dict[str, object]:
@@ -147,9 +140,11 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         statement = self._statement("old_logged_rows" if self._reads_log else "old_copied_rows")
         params = _reader(self._table) | self._parameters() | {"limit": limit}
         blocks = self._connected().blocks(statement, BLOCK_ROWS, params)
-        for *location, key, event_id, pid, tags, sent, null, numbers in chain.from_iterable(blocks):
+        for row in chain.from_iterable(blocks):
+            *primary_key, copy_id, digest, event_id, pid, tags, is_sent, is_null, numbers = row
             texts = decoded(event_id), decoded(pid), decoded(tags)
-            yield self._old_row(location, key, *texts, sent, null, numbers)
+            listed = ListedRow(digest, *texts, is_sent, is_null, numbers)
+            yield self._old_row((tuple(primary_key), copy_id), listed)
 
     def head(self, rows: Sequence[OldRow]) -> Position:
         session = self._connected()
@@ -162,7 +157,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
                 "run `bridge init`",
                 code="journal-unfit",
             )
-        copies = {copy for *_, copy in (row.location for row in rows) if copy is not None}
+        copies = {copy for _, copy in (row.location for row in rows) if copy is not None}
         return GapsPosition(0).after_ids(sorted(copies))
 
     def shared_numbers(self) -> IdRanges:
@@ -172,10 +167,11 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return IdRanges.of([number for (number,) in self._rows("shared_numbers")])
 
     def delete(self, rows: Sequence[OldRow]) -> int | None:
-        statement = self._statement("delete")
+        name = "delete_logged_rows" if self._reads_log else "delete_copied_rows"
+        statement = self._statement(name)
         if not rows:  # only tries the privileges
             statement = f"DELETE FROM {quoted(self._table.table)} WHERE FALSE"
-        primary_keys = [tuple(key) for *key, _copy in (row.location for row in rows)]
+        primary_keys = [primary_key for primary_key, _ in (row.location for row in rows)]
         params = {"primary_keys": primary_keys, "keys": [row.key for row in rows]}
         return self._delete(statement, params)
 
@@ -224,6 +220,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return self._connected().rows(self._statement(name), _reader(self._table) | params)
 
     def _statement(self, name: str) -> str:
+        """Fill in the placeholders that the head of `outbox_table.sql` describes."""
         session, table = self._connected(), self._table.table
         found = columns(session, table)
         row = self._row(found)
@@ -236,7 +233,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         parts = {
             "journal_table": quoted(table),
             "primary_key": ", ".join(primary),
-            "key": "listed.digest" if name == "receipts" else row.listed_key,
+            "key": row.listed_key,
             "event_key": row.event_key,
             "repeat_key": load("trigger", "repeat_key").format(key=row.event_key),
             "event_id": row.event_id,
@@ -248,12 +245,8 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "is_old": self._is_old(row),
             "collation": exact_collation(session),
         }
-        for part in _FRAGMENTS:
-            parts[part] = load(_FILE, part).format(**parts)
-        if self._reads_log:  # it publishes a repeated row
-            parts["not_repeated"] = "TRUE"
-        parts["number"] = parts["backfill_number" if self._reads_log else "copied_number"]
-        return load(_FILE, name).format(**parts)
+        number = load(_FILE, "backfill_number" if self._reads_log else "copied_number")
+        return load(_FILE, name).format(number=number.format(**parts), **parts)
 
     def _is_old(self, row: RowExpressions) -> str:
         """A row without a time is never old, unless any age will do."""

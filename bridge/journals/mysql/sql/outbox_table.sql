@@ -1,4 +1,19 @@
--- Statements on the application's outbox table. {journal_table} is its quoted name.
+-- Statements on the application's outbox table {journal_table}. Most other placeholders are the layout's
+-- expressions on the row `raw`. {event_key} is the row's digest, and {key} the same in hex. {number} is
+-- `copied_number` with a trigger, else `backfill_number`. LIMIT 1 keeps a subquery an index lookup.
+
+-- name: delete_logged_rows
+-- Only this statement and the next delete the application's rows. The digest distinguishes a listed row
+-- from one that has got its primary key since.
+DELETE raw FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
+WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
+
+-- name: delete_copied_rows
+-- The trigger does not copy a row that repeats a digest, and records {repeat_key}. Such a row stays.
+DELETE raw FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
+WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
+  AND ({is_sent}
+       OR (SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL)
 
 -- name: marks
 SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
@@ -15,10 +30,6 @@ GROUP BY 1, 2 HAVING MAX(IF({is_sent}, {moment}, NULL)) > MIN(IF({is_sent}, NULL
 SELECT DISTINCT tag_list FROM (SELECT LEFT(CONVERT({tags} USING binary), 65536) AS tag_list
                                FROM {journal_table} AS raw LIMIT %(limit)s) AS chosen LIMIT 1000
 
--- name: not_repeated
--- A row may be unpublished if its key was repeated. LIMIT keeps this an index lookup.
-(SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL
-
 -- name: older_time
 -- These three compare the bare column, so that an index on it is used. The session is in UTC.
 {column} < NOW(6) + INTERVAL {east_h} HOUR - INTERVAL %(age_ms)s * 1000 MICROSECOND
@@ -34,44 +45,43 @@ AND {column} > '1970-01-02' AND {time} < UNIX_TIMESTAMP(NOW(6)) * 1000 - %(age_m
 {time} BETWEEN 1 AND UNIX_TIMESTAMP() * 1000 - %(age_ms)s
 
 -- name: old_logged_rows
-SELECT {primary_key}, NULL, {described}, {logged_numbers}
+SELECT {primary_key}, NULL, {key}, CONVERT(LEFT({event_id}, 100) USING binary),
+       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent}, {payload} IS NULL,
+       COALESCE((SELECT GROUP_CONCAT(-noted.sequence_nr) FROM bridge_before AS noted
+                 WHERE noted.app = %(app)s AND noted.journal = %(journal)s
+                   AND noted.persistence_id = CONCAT(%(receipt)s, {key}) COLLATE {collation}), {number})
 FROM {journal_table} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
 -- name: old_copied_rows
 -- A copy's id is its key's number. Without a copy, a row is published or part of the backfill.
--- Up to the number `unchecked`, repeats left no trace.
-SELECT {primary_key}, copied.ordering, {described},
-       IF({not_repeated} AND (known.number > %(unchecked)s
-                              OR CONVERT({event_id} USING utf8mb4) REGEXP %(uuid)s), known.number, NULL)
+-- A repeated row gets no number. Up to the number `unchecked`, repeats left no trace.
+SELECT {primary_key}, copied.ordering, {key}, CONVERT(LEFT({event_id}, 100) USING binary),
+       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent}, {payload} IS NULL,
+       IF((SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL
+          AND (known.number > %(unchecked)s OR CONVERT({event_id} USING utf8mb4) REGEXP %(uuid)s),
+          known.number, NULL)
 FROM {journal_table} AS raw
 LEFT JOIN bridge_keys AS known ON known.event_key = {event_key}
 LEFT JOIN bridge_outbox AS copied ON copied.ordering = known.number
 WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
--- name: described
-{key}, CONVERT(LEFT({event_id}, 100) USING binary), CONVERT({id} USING binary),
-LEFT(CONVERT({tags} USING binary), 65536), {is_sent}, {payload} IS NULL
-
 -- name: copied_number
 (SELECT known.number FROM bridge_keys AS known WHERE known.event_key = {event_key} LIMIT 1)
 
 -- name: backfill_number
--- LIMIT keeps this an index lookup.
 (SELECT noted.sequence_nr FROM bridge_before AS noted
  WHERE noted.app = %(app)s AND noted.journal = %(journal)s
    AND noted.persistence_id = {key} COLLATE {collation} LIMIT 1)
 
--- name: logged_numbers
-COALESCE((SELECT GROUP_CONCAT(-noted.sequence_nr) FROM bridge_before AS noted
-          WHERE noted.app = %(app)s AND noted.journal = %(journal)s
-            AND noted.persistence_id = CONCAT(%(receipt)s, {key}) COLLATE {collation}),
-         {backfill_number})
-
--- name: digests
-JSON_TABLE(%(keys)s, '$[*]' COLUMNS (n FOR ORDINALITY, digest CHAR(32) CHARACTER SET utf8mb4 PATH '$'))
-
 -- name: receipts
-SELECT listed.digest, {logged_numbers} FROM {digests} AS listed
+-- The numbers of each digest: from its receipts, or else from the backfill.
+SELECT listed.digest, COALESCE(
+  (SELECT GROUP_CONCAT(-sequence_nr) FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s
+   AND persistence_id = CONCAT(%(receipt)s, listed.digest) COLLATE {collation}),
+  (SELECT sequence_nr FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s
+   AND persistence_id = listed.digest COLLATE {collation} LIMIT 1))
+FROM JSON_TABLE(%(keys)s, '$[*]'
+                COLUMNS (n FOR ORDINALITY, digest CHAR(32) CHARACTER SET utf8mb4 PATH '$')) AS listed
 
 -- name: shared_numbers
 SELECT number
@@ -93,6 +103,7 @@ JSON_TABLE(CONVERT(FROM_BASE64('{events}') USING utf8mb4), '$[*]' COLUMNS (
   digest VARCHAR(64) CHARACTER SET utf8mb4 PATH '$[2]', number BIGINT PATH '$[3]'))
 
 -- name: add_receipts
+-- `bridge.journals.shared.outbox_table` explains the prefix and the negated number.
 INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
 SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, HEX({sent_key})), -sent.number FROM {sent} AS sent
 
@@ -147,9 +158,3 @@ SELECT @@log_bin AND @@binlog_format = 'STATEMENT'
 
 -- name: no_gap_locks
 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED
-
--- name: delete
--- The digest distinguishes a listed row from one that has got its primary key since. With the same
--- digest, that row is a repeat.
-DELETE raw FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
-WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s AND ({is_sent} OR {not_repeated})

@@ -41,6 +41,7 @@ from bridge.journals.shared.outbox_table import (
     EVENT_ROWS,
     RECEIPT_PREFIX,
     UNMARKED,
+    ListedRow,
     SqlOutboxTable,
     warn_of_no_receipts,
     whole_row,
@@ -93,6 +94,14 @@ def _tags(conn: _Conn, table: JournalTable, row_limit: int) -> list[str]:
     return [text for (text,) in conn.execute(statement.encode())]
 
 
+def _delete(conn: _Conn, statement: str, params: dict[str, Any]) -> int | None:
+    """Return how many rows a statement has deleted; None if one is locked."""
+    with suppress(errors.LockNotAvailable), conn.transaction():
+        conn.execute(load(_FILE)["settings"].encode())
+        return conn.execute(statement, params).rowcount
+    return None
+
+
 class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     """Finds rows again by their location, so the table needs no primary key."""
 
@@ -129,12 +138,14 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
                 yield [whole_row(raw, queries.row_maker, max_bytes) for raw in block]
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:
+        name = "old_logged_rows" if self._reads_log else "old_copied_rows"
         params = self._parameters() | {"limit": limit}
         with self._session() as conn, conn.transaction(), ServerCursor(conn, "old_rows") as cursor:
             conn.execute("SET LOCAL cursor_tuple_fraction = 1")  # plan for all rows
-            cursor.execute(self._statement("old_rows"), params)
+            cursor.execute(self._statement(name), params)
             while block := cursor.fetchmany(BLOCK_ROWS):
-                yield from (self._old_row(row[:3], *row[3:]) for row in block)
+                for table_oid, ctid, xmin, *listed in block:
+                    yield self._old_row((table_oid, ctid, xmin), ListedRow(*listed))
 
     def head(self, rows: Sequence[OldRow]) -> Position:  # noqa: ARG002
         if self._reads_log:
@@ -148,12 +159,17 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         return IdRanges.of([number for (number,) in self._rows("shared_numbers", **params)])
 
     def delete(self, rows: Sequence[OldRow]) -> int | None:
-        names = enumerate(("tables", "locations", "xmins"))
-        params = {name: [row.location[index] for row in rows] for index, name in names}
+        locations = [row.location for row in rows]
+        params = {
+            "table_oids": [table_oid for table_oid, _, _ in locations],
+            "ctids": [ctid for _, ctid, _ in locations],
+            "xmins": [xmin for _, _, xmin in locations],
+        }
         display_name = self._table.display_name
         with self._session() as conn:
+            journal = parameter_safe(self._table.schema, self._table.table)
             try:
-                return self._delete(conn, "delete", params)
+                return _delete(conn, compose(_FILE, "delete", journal=journal), params)
             except (IntegrityError, errors.RaiseException) as e:
                 what = f"PostgreSQL: deleting from {display_name}: {e.diag.message_primary}"
                 raise RowRefusedError(what, code="database-error") from None
@@ -198,7 +214,8 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
 
     def _delete_entries(self, entries: Sequence[str]) -> None:
         with self._session() as conn:
-            self._delete(conn, "delete_receipts", {"entries": list(entries)})
+            statement = compose(_FILE, "delete_receipts", **_receipt_names(self._table))
+            _delete(conn, statement, {"entries": list(entries)})
 
     def _overtaken(self) -> Sequence[TupleRow]:
         with self._session() as conn:
@@ -211,23 +228,18 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         seen = str(position.new or position.old) if isinstance(position, WindowPosition) else None
         return int(self._rows("highest_copied", seen=seen)[0][0])
 
-    def _delete(self, conn: _Conn, name: str, params: dict[str, Any]) -> int | None:
-        with suppress(errors.LockNotAvailable), conn.transaction():
-            conn.execute(load(_FILE)["settings"].encode())
-            return conn.execute(self._statement(name), params).rowcount
-        return None
-
     def _rows(self, name: str, **params: object) -> list[TupleRow]:
         with self._session() as conn:
             cursor = conn.execute(self._statement(name), params)
             return cursor.fetchall() if cursor.description else []
 
     def _statement(self, name: str) -> str:
+        """Fill in the placeholders that the head of `outbox_table.sql` describes."""
         table = self._table
         columns = event_columns(table, "raw")
         of_row = {
             "event_key": columns["event_key"],
-            "key": "digest" if name == "receipts" else f"encode({columns['event_key']}, 'hex')",
+            "key": f"encode({columns['event_key']}, 'hex')",
             "event_id": f"coalesce({event_id_text(table, 'raw') or 'NULL'}, '')",
             "id": columns["persistence_id"],
             "tags": columns["tags"],
@@ -243,11 +255,8 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "purged": parameter_safe(table.home, PURGED_TABLE),
             "is_old": self._is_old(with_parameters(sql.SQL(columns["timestamp"]))),
         }
-        for part in ("copied_number", "backfill_number", "logged_numbers"):
-            parts[part] = sql.SQL(compose(_FILE, part, **parts))
-        parts["number"] = parts["backfill_number" if self._reads_log else "copied_number"]
-        parts["numbers"] = parts["logged_numbers" if self._reads_log else "copied_number"]
-        return compose(_FILE, name, **parts)
+        number = "backfill_number" if self._reads_log else "copied_number"
+        return compose(_FILE, name, number=sql.SQL(compose(_FILE, number, **parts)), **parts)
 
     def _is_old(self, time: sql.Composable) -> sql.Composable:
         """A row without a time is never old, unless any age will do."""

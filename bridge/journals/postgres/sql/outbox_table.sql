@@ -1,4 +1,14 @@
--- Statements on the application's outbox table. {journal} is its quoted name.
+-- Statements on the application's outbox table {journal}. {before}, {outbox} and {purged} are bridge's.
+-- Most other placeholders are the layout's expressions on the row `raw`. {event_key} is the row's
+-- digest, and {key} the same in hex. {number} is `copied_number` with a trigger, else `backfill_number`.
+
+-- name: delete
+-- The only statement that deletes the application's rows. It takes the locations from a listing.
+-- A vacuum hands a ctid out again, so the inserting transaction must match too.
+DELETE FROM {journal} AS raw
+WHERE raw.ctid = ANY (%(ctids)s::tid[])
+  AND (raw.tableoid::bigint, raw.ctid::text, raw.xmin::text)
+      IN (SELECT * FROM unnest(%(table_oids)s::bigint[], %(ctids)s::text[], %(xmins)s::text[]))
 
 -- name: marks
 SELECT count(*) FILTER (WHERE is_sent), count(*) FILTER (WHERE NOT is_sent),
@@ -29,10 +39,20 @@ AND {time} < extract(epoch FROM now()) * 1000 - %(age_ms)s
 -- name: older_text
 {time} BETWEEN 1 AND (extract(epoch FROM now()) * 1000)::bigint - %(age_ms)s
 
--- name: old_rows
+-- name: old_copied_rows
 SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
        CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
-       {is_sent}, {payload} IS NULL, {numbers}
+       {is_sent}, {payload} IS NULL, {number}
+FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
+
+-- name: old_logged_rows
+-- The innermost SELECT computes the digest once, and not for each of the reader's entries.
+SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
+       CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
+       {is_sent}, {payload} IS NULL,
+       coalesce((SELECT string_agg((-first_nr)::text, ',') FROM {before} AS noted
+                 WHERE noted.app = {app} AND noted.journal = {reader}
+                   AND noted.persistence_id = (SELECT {receipt} || {key})), {number}::text)
 FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
 -- name: copied_number
@@ -52,15 +72,14 @@ FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 (SELECT min(first_nr) FROM {before} AS noted
  WHERE noted.app = {app} AND noted.journal = {reader} AND noted.persistence_id = (SELECT {key}))
 
--- name: logged_numbers
--- The inner SELECT computes the digest once, and not for each of the reader's entries.
-coalesce((SELECT string_agg((-first_nr)::text, ',') FROM {before} AS noted
-          WHERE noted.app = {app} AND noted.journal = {reader}
-            AND noted.persistence_id = (SELECT {receipt} || {key})),
-         {backfill_number}::text)
-
 -- name: receipts
-SELECT digest, {numbers} FROM unnest(%(keys)s::text[]) AS listed (digest)
+-- The numbers of each digest: from its receipts, or else from the backfill.
+SELECT digest, coalesce(
+  (SELECT string_agg((-first_nr)::text, ',') FROM {before}
+   WHERE app = {app} AND journal = {reader} AND persistence_id = (SELECT {receipt} || digest)),
+  (SELECT min(first_nr) FROM {before}
+   WHERE app = {app} AND journal = {reader} AND persistence_id = (SELECT digest))::text)
+FROM unnest(%(keys)s::text[]) AS listed (digest)
 
 -- name: shared_numbers
 -- A unique event id spares both scans.
@@ -88,6 +107,7 @@ SELECT greatest(0, (SELECT max(first_nr) FROM {purged}),
  OFFSET 0)
 
 -- name: add_receipts
+-- `bridge.journals.shared.outbox_table` explains the prefix and the negated number.
 INSERT INTO {before} SELECT {app}, {reader}, {receipt} || digest, -number, -number FROM {sent} AS sent
 ON CONFLICT DO NOTHING
 
@@ -133,10 +153,3 @@ SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint
 -- No writer waits long for a row that this transaction has deleted, even if the relay freezes.
 SELECT set_config('lock_timeout', '100ms', true), set_config('synchronous_commit', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)
-
--- name: delete
--- A vacuum hands a ctid out again, so the inserting transaction must match too.
-DELETE FROM {journal} AS raw
-WHERE raw.ctid = ANY (%(locations)s::tid[])
-  AND (raw.tableoid::bigint, raw.ctid::text, raw.xmin::text)
-      IN (SELECT * FROM unnest(%(tables)s::bigint[], %(locations)s::text[], %(xmins)s::text[]))
