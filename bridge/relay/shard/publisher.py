@@ -236,7 +236,8 @@ class ShardPublisher:
             if late or self._hurried:
                 break
         heads = () if self._heads is None else self._heads.records.after(steps[:sent])
-        if failure := writer.send([*heads, *self.losses.records(), *self._recovery.probes()]):
+        state = [*heads, *self.losses.records(), *self._recovery.confirming_records()]
+        if failure := writer.send(state):
             return failure
         taken = rows_taken(steps[:sent])
         cursor = effect.cursor.moved(steps[sent - 1].position, taken, self._runtime.wall_ms())

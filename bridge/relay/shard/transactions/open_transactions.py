@@ -28,17 +28,17 @@ class Unsettled:
 
     Attributes:
         hanging: the first open transaction is the shard's; its offset.
-        hidden: it is another producer's, and hides the outcome of the shard's; its offset.
+        blocked: it is another producer's, and hides the outcome of the shard's; its offset.
         truncated: the hanging transactions whose first records are deleted.
     """
 
     hanging: dict[PartitionId, int] = field(default_factory=dict)
-    hidden: dict[PartitionId, int] = field(default_factory=dict)
+    blocked: dict[PartitionId, int] = field(default_factory=dict)
     truncated: set[PartitionId] = field(default_factory=set)
 
     def __or__(self, other: "Unsettled") -> "Unsettled":
-        hanging, hidden = self.hanging | other.hanging, self.hidden | other.hidden
-        return Unsettled(hanging, hidden, self.truncated | other.truncated)
+        hanging, blocked = self.hanging | other.hanging, self.blocked | other.blocked
+        return Unsettled(hanging, blocked, self.truncated | other.truncated)
 
 
 class OpenTransactions:
@@ -83,7 +83,7 @@ class OpenTransactions:
         result = Unsettled()
         for tp, first in open_.items():
             hangs = first is None or first.offset == ends[tp].stable
-            (result.hanging if hangs else result.hidden)[tp] = ends[tp].stable
+            (result.hanging if hangs else result.blocked)[tp] = ends[tp].stable
             if first is not None and transaction_of(first.record.headers) is None:
                 result.truncated.add(tp)
         return result

@@ -2,8 +2,29 @@
 
 Kafka can end a transaction without writing the marker to a partition that has no leader at that
 moment. The records there stay open and block ``read_committed`` consumers, and the shard's next
-transaction in that partition would decide their outcome. `bridge.core.relay.missing_markers`
-describes the algorithm that prevents this, and decision 131 its steps.
+transaction in that partition would decide their outcome. So a new producer first reads, and only
+then writes:
+
+1. Find the last committed cursor. Its own marker may be the missing one: then it counts as
+   committed if consumers receive any record of its transaction.
+2. Find the committed records that consumers do not receive. The cursor's manifest lists them.
+3. Stop if they cannot be identified, or if their topic would reject them.
+4. Abort the shard's open transactions. If there were any, the next producer starts at step 1.
+5. Write the records of step 2 again, with the cursor.
+
+Steps 1 and 2 give the same result before and after an abort, so a crash at any point loses nothing.
+
+The modules of this package use these words for a transaction:
+
+- hanging: it is the shard's, and is still open although its producer has been fenced.
+- blocked: it follows another producer's open transaction, so its outcome cannot be read yet.
+
+And these for a record:
+
+- invisible: ``read_committed`` consumers do not receive it; it is aborted or open.
+- lost: invisible, although its transaction was committed. Step 5 writes it again.
+- unidentified: lost, but incomplete or mixed with another producer's records. Step 3 stops.
+- absent: a manifest lists it, but its partition does not have it. That is reported as a loss.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -128,45 +149,46 @@ class TransactionRecovery:
             OperatorError: committed records cannot be identified. Nothing was aborted.
             SetupError: a topic would reject them. Nothing was aborted.
         """
+        # Steps 1 and 2: read.
         tail, unsettled = self._read_tail()
-        visible = tail.visible
-        if self.scope.cursor_partition not in unsettled.hanging:
-            visible = self._cursors.latest()
-            self.guard.note(self._cursors.read_ends, state=True)
+        visible = self._visible_cursor(tail, unsettled)
         unsettled |= self._settle_topics(visible, tail)
         finder = LostRecordFinder(self.scanner, self.scope, self._aborted_from)
         last = _last_committed(tail, finder)
         lost = {} if last is None else finder.lost(last)
+        lost_cursor = [last.record] if last is not None and last is not tail.last else []
+
+        # Step 3: check that the lost records can be written.
         if not skip_unidentified:
             self._require_identified(finder.unidentified, unsettled, tail)
         names = {topic for topic, _ in (*lost, *finder.absent)}
         facts = self._topic_facts(sorted(names)) if names else {}
         lost = fitted(lost, facts, self._runtime.wall_ms())
         absent = self._unexplained(finder.absent, facts)
-        hidden_cursor = [last.record] if last is not None and last is not tail.last else []
-        if failure := self._limit_batches(lost, facts) or self._end_open_transactions(
-            unsettled, absent, {**lost, self.scope.cursor_partition: hidden_cursor}
-        ):
+        if failure := self._limit_batches(lost, facts):
             return failure
-        # These producers may have written records too, so their numbers are not reused.
-        used = [one.transaction.successor for one in tail.written]
-        if last is None:
-            used.append(TransactionId(self._runtime.wall_ms() * _NUMBERS_PER_MS, 0))
-        self.writer.transaction = max(used)
+
+        # Step 4: abort.
+        committed = {**lost, self.scope.cursor_partition: lost_cursor}
+        if failure := self._end_open_transactions(unsettled, absent, committed):
+            return failure
+
+        # Step 5: write.
+        self.writer.transaction = self._first_transaction(tail, last)
         if last is None:
             return RecoveredState(visible)
         self._report_absent(absent, last)
         witness = tail.later_witness(last.transaction)
-        if (lost or hidden_cursor) and (failure := self._restore(last, lost, witness)):
+        if (lost or lost_cursor) and (failure := self._restore(last, lost, witness)):
             return failure
         self._aborted_from.clear()
         self._confirmed_absent.clear()
-        cursor = last.cursor if hidden_cursor else visible
-        # `visible` and `last` come from two reads, and a deposed leader may have answered either.
+        cursor = last.cursor if lost_cursor else visible
+        # `visible` and `last` come from two reads, and an outdated broker may have answered either.
         resumed = last.transaction if cursor == last.cursor else None
         return RecoveredState(cursor, witness, resumed)
 
-    def probes(self) -> list[OutboundRecord]:
+    def confirming_records(self) -> list[OutboundRecord]:
         """Return a no-op record for the parked topic if its last read is still unconfirmed.
 
         A stale read of it would otherwise go unnoticed: most transactions do not write there.
@@ -219,6 +241,20 @@ class TransactionRecovery:
         tail = read_cursor_tail(self.scanner, self.scope.cursor_partition)
         self._open.producers = {one.transaction.producer for one in tail.written}
         return tail, unsettled
+
+    def _visible_cursor(self, tail: CursorTail, unsettled: Unsettled) -> Cursor | None:
+        if self.scope.cursor_partition in unsettled.hanging:  # a read to its end would block
+            return tail.visible
+        visible = self._cursors.latest()
+        self.guard.note(self._cursors.read_ends, state=True)
+        return visible
+
+    def _first_transaction(self, tail: CursorTail, last: WrittenCursor | None) -> TransactionId:
+        """Skip the producers of aborted cursors too, because they may have written records."""
+        unused = [one.transaction.successor for one in tail.written]
+        if last is None:
+            unused.append(TransactionId(self._runtime.wall_ms() * _NUMBERS_PER_MS, 0))
+        return max(unused)
 
     def _settle_topics(self, visible: Cursor | None, tail: CursorTail) -> Unsettled:
         """Settle the partitions in which the producers of the last cursors may have written."""
@@ -304,7 +340,7 @@ class TransactionRecovery:
         """Abort the hanging transactions, and fail unless the partitions are ready for writing.
 
         Args:
-            absent: a deposed leader may have hidden their records. An aborted record shows the
+            absent: an outdated broker may not show their records. An aborted record reveals the
                 partition's true end.
             copies: the committed records. Compaction removes aborted records at any time, except
                 from the newest segment, so in a compacted topic they are aborted with a copy there.
@@ -377,7 +413,7 @@ def _why_not_ready(unsettled: Unsettled, unconfirmed: Sequence[PartitionId]) -> 
             "again. If this repeats, `kafka-transactions.sh --bootstrap-server BROKER "
             f"describe-producers --topic {topic} --partition {partition}` shows what to abort",
         )
-    for (topic, partition), offset in unsettled.hidden.items():
+    for (topic, partition), offset in unsettled.blocked.items():
         return _next_producer(
             f"Kafka: another producer's open transaction at offset {offset} of "
             f"{topic}[{partition}] hides the outcome of the shard's last transactions",
