@@ -29,7 +29,7 @@ from bridge.relay.process.instance import (
     StandaloneMembership,
 )
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
-from bridge.relay.process.purgers import Purgers
+from bridge.relay.process.purger_thread import Purgers
 from bridge.relay.process.table_cleaner import TableCleaner
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import Purger

@@ -12,13 +12,12 @@ from typing import Protocol, runtime_checkable
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.parking import ParkedEntity
-from bridge.errors import BridgeError, UnavailableError
+from bridge.errors import BridgeError
 from bridge.journals.ports.outbox import Outbox
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
 from bridge.logs import get_logger
-from bridge.logs.rate_limit import LogRateLimiter
-from bridge.relay.process.purger_thread import QUIET_S, PurgerThread
+from bridge.relay.process.purger_thread import PurgerThread
 from bridge.relay.shard.runtime import Runtime
 
 __all__ = ["JournalProgress", "OutboxPurger", "published_by_all"]
@@ -96,7 +95,6 @@ class OutboxPurger(PurgerThread):
         self._open = open_outbox
         self._outbox: Outbox | None = None
         self._published = published
-        self._log_limiter = LogRateLimiter(QUIET_S)
         self._pause_ms = PERIOD_MS
         self._due_ms = 0.0
         self._is_urgent = self._is_retry = False
@@ -166,9 +164,7 @@ class OutboxPurger(PurgerThread):
         return now is None or now.cursor.identity != cursor.identity
 
     def _warn(self, error: BridgeError) -> None:
-        """Log a failure, unless the next round may cure it, as after a deadlock."""
-        persists = self._is_retry or not isinstance(error, UnavailableError)
-        if persists and self._log_limiter.due(error.hint):
+        if self._should_warn(error, is_retry=self._is_retry):
             _log.warning("outbox_not_purged", error=error.what, hint=error.hint)
         self._is_retry = True
 

@@ -13,11 +13,10 @@ from typing import Any, TypeVar
 from bridge.core.clean_up import CleanUpReport, DeletionProof, KeptBecause, OldRow
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import Position, has_passed
-from bridge.errors import BridgeError, UnavailableError
+from bridge.errors import BridgeError
 from bridge.journals.ports.outbox_table import REPORT_KEY, OutboxTable, RowRefusedError
 from bridge.logs import get_logger
-from bridge.logs.rate_limit import LogRateLimiter
-from bridge.relay.process.purger_thread import QUIET_S, PurgerThread
+from bridge.relay.process.purger_thread import PurgerThread
 from bridge.relay.shard.runtime import Runtime
 
 __all__ = ["TableCleaner"]
@@ -125,7 +124,6 @@ class TableCleaner(PurgerThread):
         self._orphans_up_to: int | None = None
         self._report = CleanUpReport()
         self._stored: CleanUpReport | None = None
-        self._log_limiter = LogRateLimiter(QUIET_S)
 
     def finish(self) -> None:
         """Do nothing: no cursor moves any more, so none would pass a head that is noted now."""
@@ -147,10 +145,9 @@ class TableCleaner(PurgerThread):
             self._store_report(table)
         except BridgeError as e:
             self._drop()
-            persists = self._report.error or not isinstance(e, UnavailableError)
-            self._report = replace(self._report, error=e.what, hint=e.hint)
-            if persists and self._log_limiter.due(e.hint):
+            if self._should_warn(e, is_retry=bool(self._report.error)):
                 _log.warning("table_not_cleaned", error=e.what, hint=e.hint)
+            self._report = replace(self._report, error=e.what, hint=e.hint)
             pause_ms = self._rest_ms
         self._observe(self._report, self._report.deleted - deleted)
         return pause_ms
