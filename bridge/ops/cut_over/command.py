@@ -14,9 +14,9 @@ from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.topics import TopicRecord, read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
-from bridge.ops.reanchor.diff import tag_topics
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
+from bridge.ops.reanchor.topic_state import tag_topics
 
 __all__ = ["CutOverCommand", "is_cut_over"]
 

@@ -23,10 +23,10 @@ from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
 from bridge.ops.cut_over.proof import Proof
 from bridge.ops.cut_over.report import CutOverReport, EventKind
-from bridge.ops.reanchor.diff import tag_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.ops.reanchor.topic_state import tag_topics
 
 __all__ = ["Choices", "CutOverPlan", "refusal"]
 

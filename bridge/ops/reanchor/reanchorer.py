@@ -20,7 +20,7 @@ from bridge.errors import OperatorError
 from bridge.journals.ports.start import RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.audit.losses import describe_losses
-from bridge.ops.reanchor.diff import TopicDiff
+from bridge.ops.reanchor.diff import TopicDiff, compare_with_topics
 from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
 from bridge.ops.reanchor.marked_rows import describe_marked_rows
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
@@ -108,7 +108,7 @@ class Reanchorer(CursorReset):
                 deletes_rows=self._comparison.deletes_rows(),
                 or_marked=self._or_marked,
             )
-        if self._if_unknown is None and (count := self._comparison.uncertain):
+        if self._if_unknown is None and (count := self._comparison.trigger.uncertain):
             raise OperatorError(
                 f"journal {self._context.name}: the trigger was installed again, and {count} rows "
                 "have the key and payload of a record, but no time or event id that shows whether "
@@ -156,13 +156,14 @@ class Reanchorer(CursorReset):
         """
         self.require_decided()
         self._store_renumbering()
-        notes, now_ms = dict(self._comparison.notes), time.time_ns() // 1_000_000
+        notes, now_ms = dict(self._comparison.topics.notes), time.time_ns() // 1_000_000
         if self._unseen() or self._skips_rows():
             notes |= given_up_note(LossCause.REANCHOR, now_ms)
         if self.findings.lost and any(self._newly_lost()):
             notes |= given_up_note(LossCause.DATABASE, now_ms)
         self._begin(notes)
-        if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
+        # A relay outside the group may have written; it is fenced by now.
+        if not self._comparison.topics.is_current(self._context):
             self.close()
             self._comparison = self._compare()
             self.require_decided()
@@ -198,7 +199,7 @@ class Reanchorer(CursorReset):
         unseen = [*self._log_loss.lines(), *self._marked_rows]
         if self._context.journal.capabilities.numbers_events:
             unseen = unseen or [_NOT_RECOVERED]
-        if self._comparison.is_reinstalled:
+        if self._comparison.trigger.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
         topics = (topic for cursor in self._cursors for topic in cursor.topics)
         is_deleted = any(self._start.topic_ids.get(one.name) != one.topic_id for one in topics)
@@ -218,7 +219,7 @@ class Reanchorer(CursorReset):
         """Return whether the operator has decided to skip rows that may be unpublished."""
         kinds = (Difference.UNKNOWN, Difference.UNKNOWN_AGE, Difference.UNKNOWN_ORDER)
         unknown = map(self.findings.count, kinds)
-        return self._if_unknown == "skip" and any((*unknown, self._comparison.uncertain))
+        return self._if_unknown == "skip" and any((*unknown, self._comparison.trigger.uncertain))
 
     def _newly_lost(self) -> Iterator[LostEvent]:
         """Yield the lost events that no earlier re-anchoring has reported."""
@@ -231,13 +232,13 @@ class Reanchorer(CursorReset):
                 yield event
 
     def _store_renumbering(self) -> None:
-        numbers = self._comparison.renumbering
+        numbers = self._comparison.trigger.renumbering
         if numbers and (state := open_outbox_state(self._context.config, self._context.name)):
             with closing(state):
                 state.renumber(numbers)
 
     def _compare(self, report: TextIO | None = None) -> TopicDiff:
-        return TopicDiff(
+        return compare_with_topics(
             self._context,
             self._start,
             by_number=self._by_number,

@@ -5,18 +5,24 @@ the event id if both sides have one. Equal events of one key are matched in thei
 """
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
+from typing import NamedTuple
 
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.cut_over import CutOver, event_id_digest
 from bridge.envelope.digest import RowDigests, stored_digests
+from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
 from bridge.journals.shared.trigger.renumbering import Renumbering
-from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header
+from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, rows_from
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import read_records
 from bridge.ops.context import JournalContext
+from bridge.ops.reanchor.start_point import StartPoint
+from bridge.ops.reanchor.topic_state import TopicState
 
-__all__ = ["EarlierEvents"]
+__all__ = ["EarlierEvents", "TriggerHistory", "trigger_history"]
 
 _TABLES = """
 CREATE TABLE known (pid BLOB, digest INTEGER, id INTEGER, number INTEGER, is_letter INTEGER);
@@ -29,6 +35,57 @@ _NO_ID = event_id_digest(b"")
 _KNOWN = "FROM known WHERE pid = ? AND digest IS ? AND is_letter >= ?"
 _ANY_ID = f"SELECT number, false, is_letter {_KNOWN} ORDER BY id, number LIMIT 1"
 _WITH_ID = f"SELECT number, id != {_NO_ID}, is_letter {_KNOWN} AND id = ? ORDER BY number LIMIT 1"
+
+
+class TriggerHistory(NamedTuple):
+    """How the trigger's present installation relates to the events in the topics.
+
+    Attributes:
+        is_reinstalled: those events came from an earlier installation.
+        is_renumbered: the trigger's numbers are not the published ones.
+        renumbering: to be stored before the cursors are reset, if none is stored yet.
+        uncertain: see `EarlierEvents`.
+    """
+
+    is_reinstalled: bool
+    is_renumbered: bool
+    renumbering: Renumbering | None = None
+    uncertain: int = 0
+
+
+def trigger_history(
+    context: JournalContext,
+    start: StartPoint,
+    topics: TopicState,
+    cursors: Sequence[Cursor],
+    *,
+    by_payload: bool,
+    keeps_uncertain: bool,
+) -> TriggerHistory:
+    """Detect an earlier installation, and give the rows the numbers that it has published."""
+    is_renumbered = renumbering_of(context.config, context.name) is not None
+    is_unread = _is_unread(context)
+    if is_renumbered or not is_unread:
+        return TriggerHistory(is_unread, is_renumbered)
+    if trigger_numbers_events(context.config, context.name):
+        may_have_run = bool(cursors) or topics.named is not None
+        with EarlierEvents(context, by_payload=by_payload) as earlier:
+            if earlier.add_published(topics.facts, topics.cut_over) or may_have_run:
+                rows = (row for row, _ in rows_from(context, start.cursor))
+                with start.refusing_unproven():
+                    numbers = earlier.renumbering(rows, keeps_uncertain=keeps_uncertain)
+                return TriggerHistory(True, True, numbers, earlier.uncertain)
+    with closing(context.open_health()) as health:
+        is_other = any(health.identity_problem(cursor.identity) for cursor in cursors)
+    return TriggerHistory(is_other, is_renumbered=False)
+
+
+def _is_unread(context: JournalContext) -> bool:
+    """Return whether the journal has a trigger's outbox that this app has never read."""
+    if (state := open_outbox_state(context.config, context.name)) is None:
+        return False
+    with closing(state):
+        return not state.is_registered()
 
 
 class EarlierEvents(TempDatabase):

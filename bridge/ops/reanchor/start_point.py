@@ -1,8 +1,8 @@
 """Determine where re-anchoring starts, before anything is changed."""
 
 import time
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -52,6 +52,16 @@ class StartPoint:
             _RESET_HINT,
             code="reanchor-refused",
         )
+
+    @contextmanager
+    def refusing_unproven(self) -> Iterator[None]:
+        """Explain a failed read of an `unproven` database, whose ids may not reach the position."""
+        try:
+            yield
+        except OperatorError as e:
+            if self.unproven:
+                raise self.refusal(e.what) from e
+            raise
 
 
 def find_start_point(

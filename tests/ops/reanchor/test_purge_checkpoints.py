@@ -12,6 +12,7 @@ from bridge.errors import OperatorError
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import CursorUpdate
 from bridge.ops.reanchor import reanchorer, reset, same_history
+from bridge.ops.reanchor.reinstallation import TriggerHistory
 from bridge.ops.reanchor.report import DiffReport
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
@@ -55,13 +56,10 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
 
     comparison = SimpleNamespace(
         close=lambda: None,
-        is_current=lambda: True,
+        topics=SimpleNamespace(is_current=lambda _: True, notes={}),
+        trigger=TriggerHistory(is_reinstalled=False, is_renumbered=False),
         findings=DiffReport(),
-        notes={},
         row_filter=None,
-        is_reinstalled=False,
-        renumbering=None,
-        uncertain=0,
     )
     topics = SimpleNamespace(facts=lambda _: {})
     for module in (reset, same_history):
@@ -71,7 +69,7 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
     monkeypatch.setattr(JournalContext, "cursors", lambda _: [SimpleNamespace(cursor=cursor)])
     monkeypatch.setattr(same_history, "require_last_records", lambda *_: None)
     monkeypatch.setattr(reset, "ensure_internal_topics", lambda *_: None)
-    monkeypatch.setattr(reanchorer, "TopicDiff", lambda *_, **__: comparison)
+    monkeypatch.setattr(reanchorer, "compare_with_topics", lambda *_, **__: comparison)
     monkeypatch.setattr(reanchorer.Reanchorer, "_publish", lambda *_: None)
     return committed
 

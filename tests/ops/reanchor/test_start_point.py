@@ -16,7 +16,7 @@ from bridge.kafka.client.brokers import Brokers
 from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.context import JournalContext
 from bridge.ops.reanchor import diff as comparison
-from bridge.ops.reanchor.diff import TopicDiff
+from bridge.ops.reanchor.diff import compare_with_topics
 from bridge.ops.reanchor.report import Difference
 from bridge.ops.reanchor.start_point import StartPoint, find_start_point
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
@@ -118,7 +118,7 @@ def test_after_start_now_a_database_from_before_that_moment_is_refused(
     def compare() -> int:
         found = _find(subject, _cursor(reading), _Topics())
         context = JournalContext(configured(subject, "now"), NAME, brokers)
-        compared = TopicDiff(context, found, by_number=True, report=None)
+        compared = compare_with_topics(context, found, by_number=True, report=None)
         compared.close()
         return compared.findings.count(Difference.MISSING)
 
