@@ -68,6 +68,8 @@ class _MovedModules:
         current = vars(import_module(_MOVED[module.__name__]))
         names = {name: value for name, value in current.items() if not name.startswith("_")}
         names |= {old: names[new] for new, old in _OLD_NAMES.items() if new in names}
+        if module.__name__ == "bridge.core.rows":  # its `Page` was released with the callbacks
+            names["Page"] = import_module("bridge.journals.ports.journal").LivePage
         exported = [_OLD_NAMES.get(name, name) for name in current.get("__all__", ())]
         vars(module).update(names, __all__=exported)
 

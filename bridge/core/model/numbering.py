@@ -8,6 +8,7 @@ read again after a crash gets the same one.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from operator import add
+from typing import TypeVar
 
 from bridge.core.model.positions import (
     BackfillPosition,
@@ -20,8 +21,10 @@ from bridge.core.model.rows import JournalRow, Page, UnreadableRow, new_row
 
 __all__ = ["counted", "last_number", "numbered_places", "with_numbers"]
 
+_P = TypeVar("_P", bound=Page)
 
-def counted(page: Page) -> Page:
+
+def counted(page: _P) -> _P:
     """Return a page of numbered events with the last number in its end."""
     if not isinstance(page.end, WalPosition | BinlogPosition):
         raise TypeError(f"{page.end} is no position in a log")

@@ -1,7 +1,7 @@
 """Rows and pages as journal readers return them."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -148,7 +148,7 @@ def with_fields(row: JournalRow, **fields: Any) -> JournalRow:
     return changed
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Page:
     """Rows in publishing order, and their position in the journal.
 
@@ -169,28 +169,21 @@ class Page:
         log: `JournalIdentity.log` for a cursor at `end`. Required only if `end` may be committed.
         missing: how many rows that `bridge init` listed for this part of the backfill are gone.
         repeated: the keys of the rows that were left out, because an earlier event has their key.
-        originals: returns the `Original` of some of `rows`, by sequence number, if it is still
-            known. Any thread may call it; it raises as a read does.
-        wait: blocks until a log has rows after `end`, for at most some seconds, and only until a
-            file descriptor is readable. It may return sooner.
-        probe: asks cheaply whether a table may have rows after `end`. Like `wait`, it moves no
-            position, raises as a read does, and is valid until the next `read` or `attach`.
     """
 
     rows: Sequence[JournalRow]
     window: Position
     end: Position
     drained: bool
+    # Set by the orderings that wait for missing ids or sequence numbers:
     late: Collection[RowKey] = ()
     stalled: str | None = None
     rests: bool = False
     checkpoint: bool = False
     pending: bool = False
     blocked: str | None = None
+    # Set by the readers of SQL databases:
     skipped: int = 0
     log: str | None = None
     missing: int = 0
     repeated: Sequence[RowKey] = ()
-    originals: Callable[[Sequence[JournalRow]], Mapping[int, Original]] | None = None
-    wait: Callable[[float, int], None] | None = field(default=None, compare=False)
-    probe: Callable[[], bool] | None = field(default=None, compare=False)

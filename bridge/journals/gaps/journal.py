@@ -25,7 +25,7 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.gaps.database import GapsDatabase, ProbesRows, TransactionHorizon
-from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.ports.journal import RECENT_EVENTS, LivePage, PageLimits
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.id_reuse import IdReuseDetector
 from bridge.journals.shared.restores.witness import REANCHOR
@@ -122,7 +122,7 @@ class GapsJournal:
         if len(end.missing.ranges) > MANY_MISSING:
             end = end.without(never_allocated(end.missing, self._database.increment()))
         self._check_horizon()
-        return Page(
+        return LivePage(
             rows[:count],
             replace(position, page_end=end),
             end,

@@ -9,7 +9,7 @@ from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.errors import OperatorError
 from bridge.journals.memory.reader import MemoryReader
-from bridge.journals.ports.journal import RECENT_EVENTS
+from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
 
 __all__ = ["MemoryJournal"]
 
@@ -37,14 +37,14 @@ class MemoryJournal(MemoryReader):
             if window is None:
                 if settle:
                     self._database.flush()
-                return Page((), position, position, drained=True, log=self._log)
+                return LivePage((), position, position, drained=True, log=self._log)
             rows, more = self._cut(self._remaining(window))
             if rows or settle:
                 self._database.flush()
             done = WindowPosition(window.new or window.old)
             end = window.after_row(rows[-1].place) if more else done
             own = self._own_window is not None and self._own_window.new == window.new
-            return Page(rows, window, end, drained=own and not more, log=self._log)
+            return LivePage(rows, window, end, drained=own and not more, log=self._log)
 
     def _first_position(self) -> WindowPosition:
         if self._start != "now":

@@ -8,7 +8,7 @@ from bridge.core.model.positions import BinlogPosition, Position, SortKey, WalPo
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.journals.memory.reader import MemoryReader
-from bridge.journals.ports.journal import RECENT_EVENTS
+from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
 
 __all__ = ["MemoryBinlogJournal", "MemoryWalJournal"]
 
@@ -37,7 +37,7 @@ class MemoryWalJournal(MemoryReader):
             rows, more = self._cut(unread)
             end = self._after(len(self._database.durable()))
             end = here.after_row(rows[-1].place) if more else end
-            return Page(rows, here, end, drained=not more, log=self._log)
+            return LivePage(rows, here, end, drained=not more, log=self._log)
 
     def _rows(self) -> Iterator[JournalRow]:
         """Yield the durable rows in commit order, each with its sort key."""

@@ -1,19 +1,38 @@
 """The two main ports of a backend: the reader and the installer."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import Position
-from bridge.core.model.rows import JournalRow, Page
+from bridge.core.model.rows import JournalRow, Original, Page
 from bridge.core.relay.effects import Attached
 from bridge.journals.ports.findings import Inspection
 
-__all__ = ["RECENT_EVENTS", "Installer", "JournalReader", "PageLimits"]
+__all__ = ["RECENT_EVENTS", "Installer", "JournalReader", "LivePage", "PageLimits"]
 
 RECENT_EVENTS = 20_000
 """Published events that `attach` loads, so that the relay can detect out-of-order events."""
+
+
+@dataclass(frozen=True)
+class LivePage(Page):
+    """A page with calls that go back to its database. They move no position, and raise as reads do.
+
+    Attributes:
+        originals: returns the `Original` of some of `rows`, by sequence number, if it is still
+            known. Any thread may call it.
+        wait: blocks until a log has rows after `end`, for at most some seconds, and only until a
+            file descriptor is readable. It may return sooner.
+        probe: asks cheaply whether a table may have rows after `end`. Like `wait`, it is valid
+            until the next `read` or `attach`.
+    """
+
+    originals: Callable[[Sequence[JournalRow]], Mapping[int, Original]] | None = None
+    wait: Callable[[float, int], None] | None = field(default=None, compare=False)
+    probe: Callable[[], bool] | None = field(default=None, compare=False)
 
 
 class JournalReader(Protocol):

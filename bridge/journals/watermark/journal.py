@@ -32,6 +32,7 @@ from bridge.core.watermark.requests import (
 )
 from bridge.drivers.failures import not_connected
 from bridge.journals.ports.heads import HeadsView
+from bridge.journals.ports.journal import LivePage
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.watermark.store import ChangeFeed, StoreWithFeed, UnorderedStore
 from bridge.logs import get_logger
@@ -105,7 +106,7 @@ class WatermarkJournal:
         self._alarms.page(position, page, self._clock_ms(), indexed=self._store.indexed)
         self._alarms.full(watermark.full)
         watermark.full.clear()
-        return page
+        return LivePage(**vars(page))
 
     def read_entity(
         self, persistence_id: str, first: int, last: int

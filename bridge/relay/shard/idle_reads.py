@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from bridge.core.model.rows import Page
 from bridge.core.relay.effects import ReadPage
-from bridge.journals.ports.journal import JournalReader
+from bridge.journals.ports.journal import JournalReader, LivePage
 
 __all__ = ["IdleReads"]
 
@@ -23,7 +23,7 @@ class IdleReads:
     def __init__(self, journal: JournalReader, clock_ms: Callable[[], float]) -> None:
         self._journal = journal
         self._clock_ms = clock_ms
-        self._last: Page | None = None  # without its rows
+        self._last: LivePage | None = None  # without its rows
         self._full_read_at_ms = 0.0
         self._is_woken = False
         self._sockets: tuple[socket.socket, socket.socket] | None = None
@@ -43,9 +43,9 @@ class IdleReads:
                 return last
         self._last = None
         page = self._journal.read(effect.position, settle=effect.settle)
-        if page.drained and (page.wait or page.probe):
+        if page.drained and isinstance(page, LivePage) and (page.wait or page.probe):
             end, log = page.end, page.log
-            self._last = Page((), end, end, True, log=log, wait=page.wait, probe=page.probe)
+            self._last = LivePage((), end, end, True, log=log, wait=page.wait, probe=page.probe)
             self._full_read_at_ms = self._clock_ms() + FULL_READ_MS
         return page
 

@@ -30,7 +30,7 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
-from bridge.journals.ports.journal import JournalReader
+from bridge.journals.ports.journal import JournalReader, LivePage
 from bridge.journals.shared.restores.last_events import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
@@ -282,7 +282,7 @@ class ShardReader:
         if self._row_filter is not None:
             rows = self._row_filter.filter_rows(single_rows(rows))
             kept = len(rows)
-        if page.originals is not None:
+        if isinstance(page, LivePage) and page.originals is not None:
             rows = with_originals(rows, effect.parked, page.originals)
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,

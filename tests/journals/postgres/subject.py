@@ -11,7 +11,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.gaps import PostgresGaps
 from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.setup.installer import PostgresInstaller
-from bridge.journals.postgres.wal.journal import WalJournal
+from bridge.journals.postgres.wal.journal import open_wal_journal
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_backfill import ForeignSubject
@@ -55,7 +55,7 @@ class PostgresSubject(ForeignSubject):
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
-            return WalJournal(
+            return open_wal_journal(
                 SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
             )
         if self.table.by_id:

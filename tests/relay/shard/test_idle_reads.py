@@ -6,8 +6,8 @@ from threading import Event
 from unittest.mock import Mock
 
 from bridge.core.model.positions import SequencePosition
-from bridge.core.model.rows import Page
 from bridge.core.relay.effects import ReadPage
+from bridge.journals.ports.journal import LivePage
 from bridge.journals.shared.log.silence import is_readable
 from bridge.relay.shard.idle_reads import FULL_READ_MS, IdleReads
 
@@ -17,7 +17,7 @@ _WAIT = ReadPage(0, _END, settle=False, wait_ms=3_600_000)
 
 
 def _after_a_page(*, drained=True, clock_ms=lambda: 0.0, **offered):
-    page = Page([Mock()], _START, _END, drained, **offered)
+    page = LivePage([Mock()], _START, _END, drained, **offered)
     journal = Mock(read=Mock(return_value=page))
     reads = IdleReads(journal, clock_ms)
     reads.read(ReadPage(0, _START, settle=False))
@@ -28,7 +28,7 @@ def _after_a_page(*, drained=True, clock_ms=lambda: 0.0, **offered):
 def test_a_probe_without_rows_replaces_the_read_until_a_full_one_is_due():
     clock_ms = Mock(return_value=0.0)
     reads, read = _after_a_page(probe=lambda: False, clock_ms=clock_ms)
-    assert (reads.read(_POLL), read.call_count) == (Page((), _END, _END, drained=True), 0)
+    assert (reads.read(_POLL), read.call_count) == (LivePage((), _END, _END, drained=True), 0)
     clock_ms.return_value = FULL_READ_MS
     reads.read(_POLL)
     assert read.call_count == 1

@@ -53,6 +53,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
+from bridge.journals.ports.journal import LivePage
 from bridge.journals.ports.losses import STATEMENT_KEY
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.log.numbering import Numbering, require_listed_columns
@@ -289,7 +290,9 @@ class BinlogJournal:
             self._query_silence.caught_up()
         self._watch_settings(live.session)
         log, wait = str(until if end.rows else end.taken), live.log.await_row
-        page = Page(rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None)
+        page = LivePage(
+            rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None
+        )
         if self._table.numbers_events:
             logged = partial(logged_originals, live.log.last_rows)
             page = replace(counted(page), originals=partial(self._withheld.originals, logged))
@@ -340,9 +343,8 @@ class BinlogJournal:
         if live.numbering is None:
             return page
         page = live.backfill.with_missing(page, self._table)
-        return replace(
-            page, originals=partial(self._withheld.originals, self._originals.of_backfill)
-        )
+        originals = partial(self._withheld.originals, self._originals.of_backfill)
+        return LivePage(**vars(page), originals=originals)
 
     def _live(self) -> _Open:
         if self._open is None:

@@ -5,6 +5,7 @@ is allocated at insert. Each row is in exactly one window, an open transaction d
 causality holds: a row written after A's commit was inserted later, or became visible later.
 """
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, cast
@@ -14,14 +15,14 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.losses import LossCause
-from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
+from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import BackfillPosition, Position, WindowPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
-from bridge.journals.ports.journal import RECENT_EVENTS
+from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
@@ -66,7 +67,7 @@ class PostgresJournal(PollingReader):
         self._repeats: RepeatedRows | None = None
         self._own_window: WindowPosition | None = None
         self._window_end = 0  # a position of the barrier
-        self._empty: tuple[PgSnapshot, PgSnapshot | None] | None = None
+        self._empty: WindowPosition | None = None  # known to have no rows
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
@@ -111,9 +112,12 @@ class PostgresJournal(PollingReader):
                         lambda: read_backfill(conn, readers.backfill, barrier, position, then)
                     )
                 case WindowPosition():
-                    page = self._read_window(position, settle)
+                    if self._durability.writes:
+                        page = self._read_and_commit_marker(conn, position)
+                    else:
+                        page = self._read_and_await_flush(conn, position, settle=settle)
                     seen = cast("WindowPosition", page.end).old
-                    return replace(page, probe=partial(readers.probe.after_snapshot, seen))
+                    return LivePage(**vars(page), probe=partial(readers.probe.after_snapshot, seen))
                 case _:
                     raise wrong_ordering(self.display_name, position)
 
@@ -171,34 +175,54 @@ class PostgresJournal(PollingReader):
         ]
         return keys[::-1]
 
-    def _read_window(self, position: WindowPosition, settle: bool) -> Page:
+    def _read_and_await_flush(
+        self, conn: Connection[TupleRow], position: WindowPosition, *, settle: bool
+    ) -> Page:
+        """Read a page, and wait until the server has flushed the WAL up to its snapshot.
+
+        An empty page needs no wait, unless its position is about to be committed.
+        """
+        page = self._read_window(position) or Page((), position, position, drained=True)
+        if page.rows or page.skipped or settle:
+            self._durability.wait_for(conn, self._window_end)
+        return self._finished(page)
+
+    def _read_and_commit_marker(self, conn: Connection[TupleRow], position: WindowPosition) -> Page:
+        """Read a page, and make it durable with a commit, on a server without usable LSNs.
+
+        That commit opens a new window. So the position never moves past an empty window: an idle
+        relay would otherwise commit forever.
+        """
+        page = self._read_window(position)
+        if page is not None:
+            is_whole_window = page.drained and not position.new
+            if page.rows or page.skipped or page.repeated or not is_whole_window:
+                self._durability.wait_for(conn, self._window_end)
+                return self._finished(page)
+            self._empty = self._own_window
+        return self._finished(Page((), position, position, drained=True))
+
+    def _read_window(self, position: WindowPosition) -> Page | None:
+        """Return a page that may not be durable yet; None if there is no new window."""
         conn, readers, watch = self._live()
         window = position if position.new else self._next_window(conn, position)
-        barrier = self._durability
         if window is None:
-            if settle and not barrier.writes:
-                barrier.wait_for(conn, self._window_end)
-            return Page((), position, position, drained=True, log=barrier.log(self._window_end))
+            return None
         rows, skipped, last = watch.guarded(lambda: readers.windows.read(window))
-        repeated = self._repeated_in(window)
-        if barrier.writes and not (rows or skipped or repeated or last or position.new):
-            # Moving past an empty window would take a commit, which causes the next empty window.
-            self._empty = (window.old, window.new)
-            return Page((), position, position, drained=True, log=barrier.log(None))
-        if rows or skipped or settle or barrier.writes:
-            barrier.wait_for(conn, self._window_end)
-        log = barrier.log(self._window_end)
         end = WindowPosition(window.new or window.old) if last is None else window.after_row(last)
-        own = self._own_window is not None and self._own_window.new == window.new
-        page = Page(rows, window, end, drained=own and last is None, skipped=skipped, log=log)
-        if repeated:
-            return replace(page, repeated=repeated)
+        is_own = self._own_window is not None and self._own_window.new == window.new
+        drained = is_own and last is None
+        return Page(rows, window, end, drained, skipped=skipped, repeated=self._repeated_in(window))
+
+    def _finished(self, page: Page) -> Page:
+        """Add the log position for the cursor, and drop second copies of purged events."""
+        page = replace(page, log=self._durability.log(self._window_end))
         return self._duplicates.filtered(page) if self._duplicates else page
 
-    def _repeated_in(self, window: WindowPosition) -> list[RowKey]:
+    def _repeated_in(self, window: WindowPosition) -> Sequence[RowKey]:
         """Return the repeated rows of the whole window with its first page."""
         if self._repeats is None or window.after is not None:
-            return []
+            return ()
         return self._repeats.in_window(self._queries.window_keys(window))
 
     def _next_window(
@@ -206,7 +230,7 @@ class PostgresJournal(PollingReader):
     ) -> WindowPosition | None:
         """Return the window up to now; None if no transaction has ended since the last one."""
         snapshot, self._window_end = self._durability.now(conn)
-        if snapshot == position.old or (position.old, snapshot) == self._empty:
+        if snapshot == position.old:
             return None
         if not snapshot.follows(position.old):
             raise OperatorError(
@@ -216,7 +240,7 @@ class PostgresJournal(PollingReader):
                 code="database-changed",
             )
         self._own_window = WindowPosition(position.old, snapshot)
-        return self._own_window
+        return None if self._own_window == self._empty else self._own_window
 
     def _live(self) -> tuple[Connection[TupleRow], _Readers, CatalogWatch]:
         if self._conn is None or self._readers is None or self._watch is None or self._conn.closed:

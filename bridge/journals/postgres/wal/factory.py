@@ -3,7 +3,7 @@
 from bridge.journals.postgres.db.outbox_table import PostgresOutboxTable
 from bridge.journals.postgres.polling.factory import table_of
 from bridge.journals.postgres.wal.health import PostgresWalHealth
-from bridge.journals.postgres.wal.journal import WalJournal
+from bridge.journals.postgres.wal.journal import open_wal_journal
 from bridge.journals.postgres.wal.retention.advancing import WalRetention
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.postgres.wal.verify import open_wal_source
@@ -14,7 +14,7 @@ __all__ = ["FACTORIES"]
 
 FACTORIES = SqlFactories(
     table_of=table_of,
-    new_reader=WalJournal,
+    new_reader=open_wal_journal,
     new_installer=WalInstaller,
     new_health=PostgresWalHealth,
     new_outbox=WalRetention,

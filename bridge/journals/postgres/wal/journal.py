@@ -4,8 +4,9 @@ It needs no column and no trigger. The position is an LSN in the cursor; the jou
 the cursor, and is never ahead of it.
 """
 
-import time
+from abc import ABC, abstractmethod
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -23,7 +24,7 @@ from bridge.drivers import postgres
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
-from bridge.journals.ports.journal import RECENT_EVENTS
+from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader, LivePage
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.reader_base import PostgresReader
@@ -31,18 +32,14 @@ from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.publication.member_watch import MemberWatch
-from bridge.journals.postgres.wal.publication.table_watch import TableWatch
 from bridge.journals.postgres.wal.publication.unlisted_tables import for_backfill, unlisted_rows
 from bridge.journals.postgres.wal.retention.advancing import KEPT_BYTES
 from bridge.journals.postgres.wal.retention.senders import copy_prefix, end_readers
 from bridge.journals.postgres.wal.retention.slot_copy import SlotCopy
 from bridge.journals.postgres.wal.setup.slot_creation import OVERTAKEN_KEY, create_slot
 from bridge.journals.postgres.wal.slot import (
-    PUBLICATION_KEY,
     Slot,
     WalNames,
-    commit_state,
-    keep_alive,
     numbering_of,
     read_state,
     require_retained,
@@ -50,6 +47,7 @@ from bridge.journals.postgres.wal.slot import (
     require_undamaged,
     slot_status,
 )
+from bridge.journals.postgres.wal.slot_guard import RelaySlotGuard, SlotGuard
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
@@ -68,26 +66,46 @@ from bridge.journals.shared.log.silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import mismatch
 
-__all__ = ["WalJournal"]
+__all__ = ["open_wal_journal"]
 
-_Watch = TableWatch | MemberWatch
-
-_KEEP_ALIVE_SHARE = 0.25
-"""The share of `idle_replication_slot_timeout` after which the slot is used again."""
+_Conn = Connection[TupleRow]
 
 
-class WalJournal(PostgresReader):
+@dataclass(slots=True)
+class _Session:
+    """The resources that `attach` has opened.
+
+    Attributes:
+        at: the WAL reader's position.
+        arrived: the LSN that includes a row for which the reader has just waited.
+    """
+
+    conn: _Conn
+    names: WalNames
+    slot: Slot
+    pages: PostgresPageReader
+    rows: WalRowConverter
+    decoder: Decoder
+    reader: WalReader
+    originals: WalOriginals
+    numbering: Numbering | None
+    guard: SlotGuard
+    overtaken_before: int
+    at: WalPosition | None = None
+    arrived: int | None = None
+    copy: SlotCopy | None = None
+
+
+class WalJournal(PostgresReader, ABC):
     """A `JournalReader` of a table that names its reader; the role needs REPLICATION.
 
-    ``start: now`` means the slot's start. A slot that has advanced past the backfill's snapshot
-    gets a new one. Without `writes_checkpoint` it is left alone, and the whole table is read.
-    That does not apply to events without sequence numbers, whose only copy may be in the slot: a
-    new cursor starts where the slot is.
+    It reads the backfill, and then the log. The two subclasses differ in where an event's sequence
+    number comes from. A command's reader, unlike a relay's, leaves the slot alone.
     """
 
     def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
         super().__init__(target, options)
-        self._renews = options.writes_checkpoint
+        self._is_relay = options.writes_checkpoint
         self._silence = silence_of(target.relay, options)
         self._query_silence = silence_of(target.relay, options, "responses")
         self._session: _Session | None = None
@@ -109,9 +127,7 @@ class WalJournal(PostgresReader):
             names = WalNames(self._table, names.slot)
             self._queries = ReadQueries(self._table, self._limits)
             # Before the inspection, which would only ask to undo the cause of missed rows.
-            watch = self._watch(conn, names)
-            if watch is not None:
-                watch.check()
+            guard = (RelaySlotGuard if self._is_relay else SlotGuard)(conn, names)
             self._require_intact_slot(conn)
             inspect(conn, self._table).require_fit()
             self._barrier.reset(identity.timeline)
@@ -119,10 +135,9 @@ class WalJournal(PostgresReader):
             if cursor is None:
                 slot = self._renew_backfill(conn, catch_up, names, slot)
                 identity = self._witness.establish(conn, None)
-            self._session = session = self._open(conn, catch_up, names, slot, cursor, watch)
+            self._session = session = self._open(conn, catch_up, names, slot, cursor, guard)
             position = self._first_position(session) if cursor is None else cursor.position
-            remap = session.originals.remap if self._table.numbers_events else None
-            return Attached(identity, position, self._begin(session, position, cursor), remap)
+            return Attached(identity, position, self._begin(session, position, cursor))
 
     def read(self, position: Position, *, settle: bool) -> Page:
         session = self._live()
@@ -136,16 +151,6 @@ class WalJournal(PostgresReader):
                     raise wrong_ordering(self.display_name, position)
             self._require_complete(session, position, moves=page.end != position)
             return page
-
-    def read_entity(
-        self, persistence_id: str, first: int, last: int
-    ) -> tuple[list[JournalRow], bool]:
-        session = self._live()
-        if self._table.numbers_events:
-            return [], False
-        with self._errors():
-            query = self._queries.entity(persistence_id, first, last)
-            return read_rows(session.conn, self._queries, self._limits, query)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         return self._renew(self._live().conn, committed)
@@ -161,160 +166,126 @@ class WalJournal(PostgresReader):
         self._session = None
         super().close()
 
-    def _watch(self, conn: Connection[TupleRow], names: WalNames) -> _Watch | None:
-        if not self._renews or self._table.message_prefix:
-            return None
-        return (MemberWatch if self._table.is_pattern else TableWatch)(conn, self._table, names)
+    @abstractmethod
+    def _seek(
+        self, session: _Session, position: WalPosition, earlier: int, cursor: Cursor | None, /
+    ) -> list[RowKey]:
+        """Open the stream at a position, reading from `earlier`; return `Attached.recent`."""
 
-    def _require_intact_slot(self, conn: Connection[TupleRow]) -> None:
+    @abstractmethod
+    def _events(
+        self, session: _Session, found: list[WalRow], after: WalPosition, /
+    ) -> tuple[list[JournalRow], int]:
+        """Convert logged rows; return a page of events, and how many rows it has used."""
+
+    def _renew_backfill(self, _conn: _Conn, _lock: _Conn, _names: WalNames, slot: Slot, /) -> Slot:
+        """Return the slot from which a reader starts that has no cursor."""
+        return slot
+
+    def _reads_whole_table(self, _cursor: Cursor | None, /) -> bool:
+        """Return whether the table stands in for the part of the log that the slot has released."""
+        return False
+
+    def _finished(self, _session: _Session, page: LivePage, _found: list[WalRow], /) -> LivePage:
+        """Complete a page of the log."""
+        return page
+
+    def _require_intact_slot(self, conn: _Conn) -> None:
         names, slot = require_slot(conn, self._table)
         require_undamaged(self.display_name, slot, slot_status(conn, names))
 
-    def _renew_backfill(
-        self, conn: Connection[TupleRow], lock: Connection[TupleRow], names: WalNames, slot: Slot
-    ) -> Slot:
-        """List the table again if the slot has advanced, unless another shard has just done so."""
-        lists = self._renews and self._start != "now" and not self._table.numbers_events
-        if not lists or (slot_status(conn, names).confirmed or 0) <= slot.began:
-            return slot
-        with lock.transaction():
-            lock.execute(names.statement("lock_backfill").encode())
-            if (current := require_slot(conn, self._table)[1]) != slot:
-                return current
-            # A restored cursor would skip the new backfill's rows.
-            conn.execute(names.statement("forget_witnesses").encode())
-            return create_slot(conn, self._url, names, self._start)
-
     def _open(
         self,
-        conn: Connection[TupleRow],
-        catch_up: Connection[TupleRow],
+        conn: _Conn,
+        catch_up: _Conn,
         names: WalNames,
         slot: Slot,
         cursor: Cursor | None,
-        watch: _Watch | None,
-    ) -> "_Session":
+        guard: SlotGuard,
+    ) -> _Session:
         queries = self._queries = self._queries.on(conn)
-        now = slot_status(conn, names)
-        from_table = (
-            isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
-        )
-        numbering = numbering_of(conn, names)
-        if from_table and (now.confirmed or 0) > slot.began and not (numbering or self._renews):
+        now, numbering = slot_status(conn, names), numbering_of(conn, names)
+        if (now.confirmed or 0) > slot.began and not numbering and self._reads_whole_table(cursor):
             queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
             slot = replace(slot, began=now.flushed)
         rows = WalRowConverter(conn, self._table, names, self._queries, self._limits)
-        messages = bool(self._table.message_prefix)
-        open_stream = partial(
-            WalStream,
-            self._url,
-            f"{self._label} log",
-            names.slot,
-            messages=messages,
-            silence=self._silence,
-        )
-        if self._renews:
-            prefix = copy_prefix(names.slot, self._options.shard.number)
-            end_readers(conn, prefix)
-            open_stream = partial(open_stream, copy=prefix)
-        keeps_rows = self._table.numbers_events
+        open_stream = self._stream_opener(conn, names)
         second_stream = partial(WalStream, self._url, f"{self._label} names", names.slot)
         decoder = Decoder(
             conn,
             self._table,
             names,
             self._limits.event,
-            keeps_rows=keeps_rows,
+            keeps_rows=self._table.numbers_events,
             schemas=SchemaNames(conn, names, second_stream),
-            note_skipped=watch.note_skipped if isinstance(watch, MemberWatch) else None,
+            note_skipped=guard.watch.note_skipped if isinstance(guard.watch, MemberWatch) else None,
         )
-        reader = WalReader(
-            open_stream,
-            decoder,
-            self._limits,
-            lambda: self._barrier.wait_for_current(conn),
-        )
+        flush = partial(self._barrier.wait_for_current, conn)
+        reader = WalReader(open_stream, decoder, self._limits, flush)
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
         originals = WalOriginals(self._url, self._label, names, self._limits)
         overtaken = int(read_state(conn, names, OVERTAKEN_KEY) or 0)
         return _Session(
-            conn, names, slot, pages, rows, decoder, reader, originals, numbering, watch, overtaken
+            conn, names, slot, pages, rows, decoder, reader, originals, numbering, guard, overtaken
         )
 
-    def _first_position(self, session: "_Session") -> Position:
+    def _stream_opener(self, conn: _Conn, names: WalNames) -> Callable[[int], WalStream]:
+        """A relay names its copy of the slot after its shard, and ends its predecessor's."""
+        label, messages = f"{self._label} log", bool(self._table.message_prefix)
+        opener = partial(
+            WalStream, self._url, label, names.slot, messages=messages, silence=self._silence
+        )
+        if not self._is_relay:
+            return opener
+        prefix = copy_prefix(names.slot, self._options.shard.number)
+        end_readers(conn, prefix)
+        return partial(opener, copy=prefix)
+
+    def _first_position(self, session: _Session) -> Position:
         if session.numbering is not None:
             return self._first_numbered(session, session.numbering)
         if self._start == "now":
             return WalPosition(session.slot.began)
         return self._backfill_beginning(session.conn)
 
-    def _first_numbered(self, session: "_Session", numbering: Numbering) -> Position:
+    def _first_numbered(self, session: _Session, numbering: Numbering) -> Position:
         confirmed = slot_status(session.conn, session.names).confirmed or 0
         if confirmed <= session.slot.began or self._start != "now":
             numbering.require_start(self.display_name, self._start)
         if confirmed <= session.slot.began:
             return BackfillPosition(by_entity=False)
-        if self._renews:
+        if self._is_relay:
             warn_of_older_rows(self.display_name)
         [(now_us,)] = session.conn.execute(session.names.statement("clock_us").encode())
         return WalPosition(confirmed, 0, now_us)
 
     def _begin(
-        self, session: "_Session", position: Position, cursor: Cursor | None = None
+        self, session: _Session, position: Position, cursor: Cursor | None = None
     ) -> list[RowKey]:
         now = slot_status(session.conn, session.names)
         require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
-            if session.numbering is not None and self._renews:
+            if session.numbering is not None and self._is_relay:
                 listed_by = session.numbering.listed_by
                 require_listed_columns(self.display_name, listed_by, self._table.layout)
             return []
         if position.lsn > now.flushed:
-            if self._renews:  # or a restart would be accepted once the WAL has passed the cursor
+            if self._is_relay:  # or a restart would be accepted once the WAL has passed the cursor
                 self._state.update(session.conn, lambda witnesses: dict.fromkeys(witnesses, ""))
             raise mismatch(self._state.relay, f"its log ends before the cursor's {position}")
         if isinstance(conn := session.conn, postgres.Connection):  # no long query follows
             conn.timeout_s, conn.waiting = self._query_silence.limit_s, self._query_silence.waiting
         session.at, session.arrived, session.copy = position, None, SlotCopy(now)
         earlier = max(now.confirmed or 0, position.lsn - KEPT_BYTES)
-        if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys
-            if cursor is None or is_witnessed(cursor):
-                session.reader.begin(position, position.lsn)
-            elif sign := sign_in_log(cursor, self._seek_past_events(session, position, earlier)):
-                raise mismatch(self._state.relay, sign)
-            return []
-        recent = deque[RowKey](maxlen=RECENT_EVENTS)
+        return self._seek(session, position, earlier, cursor)
 
-        def keep_keys(passed: list[WalRow]) -> None:
-            keys = session.rows.keys(passed, published=True)
-            recent.extend(RowKey(key.persistence_id, key.sequence_nr) for key in keys)
-
-        session.reader.begin(position, earlier, keep_keys)
-        return list(recent)
-
-    def _seek_past_events(
-        self, session: "_Session", position: WalPosition, earlier: int
-    ) -> list[JournalRow]:
-        """Seek to a position; return the last events before it, if their columns still fit."""
-        last = deque[WalRow](maxlen=KEPT_EVENTS)
-        earlier = max(earlier, session.slot.began)
-        session.reader.begin(position, earlier, last.extend, keys_only=False)
-        with suppress(UnfitRowsError):
-            return [event for row in last for event in session.rows.rows([row])[0]]
-        return []
-
-    def _read_backfill(self, session: "_Session", position: BackfillPosition) -> Page:
-        then = WalPosition(session.slot.began, 0, session.last_number)
-        page = read_backfill(session.conn, session.pages, self._barrier, position, then)
-        if not (self._table.numbers_events and self._renews):
-            return page
-        page = with_missing(page, partial(session.originals.count_listed, session.conn))
-        unlisted = unlisted_rows(session.conn, session.names) if page.end == then else 0
-        return replace(
-            page, originals=session.originals.of_backfill, missing=page.missing + unlisted
+    def _read_backfill(self, session: _Session, position: BackfillPosition) -> Page:
+        then = WalPosition(
+            session.slot.began, 0, session.numbering.last if session.numbering else 0
         )
+        return read_backfill(session.conn, session.pages, self._barrier, position, then)
 
-    def _read_log(self, session: "_Session", position: WalPosition, *, settle: bool) -> Page:
+    def _read_log(self, session: _Session, position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:
             self._begin(session, position)
         flushed, session.arrived = session.arrived, None
@@ -344,87 +315,145 @@ class WalJournal(PostgresReader):
             self._silence.caught_up()
             self._query_silence.caught_up()
         wait = partial(self._await_row, session)
-        page = Page(rows, position, end, reached, log=str(log), repeated=repeated, wait=wait)
+        page = LivePage(rows, position, end, reached, log=str(log), repeated=repeated, wait=wait)
         if position.lsn < session.overtaken_before:
             earlier = {row.sort_key for row in found if row.sort_key[0] < session.overtaken_before}
             page = replace(
                 page, late={RowKey(*row[:2]) for row in rows if row.place[:2] in earlier}
             )
-        if not self._table.numbers_events:
-            return page
-        return replace(counted(page), originals=partial(logged_originals, session.decoder, found))
+        return self._finished(session, page, found)
 
-    def _events(
-        self, session: "_Session", found: list[WalRow], after: WalPosition
-    ) -> tuple[list[JournalRow], int]:
-        """Return what `WalRowConverter.rows` does; events without numbers count on from `after`."""
-        first = after.last_number + 1 if self._table.numbers_events else None
-        if not self._table.is_pattern:
-            return session.rows.rows(found, first)
-        rows, taken = rows_of_members(session.rows, session.decoder, found)
-        return rows if first is None else with_numbers(rows, first), taken
-
-    def _await_row(self, session: "_Session", limit_s: float, wakeup: int) -> None:
+    def _await_row(self, session: _Session, limit_s: float, wakeup: int) -> None:
         if (at := session.at) is not None:
             session.at = None  # after a failure, the next read seeks
             period_s = self._options.poll_interval_s
             with self._errors():
                 session.arrived = session.reader.await_row(
-                    limit_s, wakeup, session.has_changed, period_s
+                    limit_s, wakeup, session.guard.has_changed, period_s
                 )
             session.at = at
 
-    def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
+    def _require_complete(self, session: _Session, position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
-        seen = session.watch.check(moves=moves) if session.watch is not None else None
-        now = seen or slot_status(session.conn, session.names)
-        if self._renews or isinstance(position, WalPosition):
-            require_retained(self.display_name, session.slot, now, position)
-        if self._renews and now.version and now.version != now.seen_version:
-            commit_state(session.conn, session.names, {PUBLICATION_KEY: now.version})
+        now = session.guard.check(session.slot, position, moves=moves)
         if session.copy is not None and not session.copy.follow(now, session.conn, session.reader):
             session.at = None  # the next read makes a new copy
-        due = session.kept_alive + now.idle_limit_s * _KEEP_ALIVE_SHARE
-        if now.idle_limit_s and self._renews and time.monotonic() > due:
-            keep_alive(session.conn, session.names)
-            session.kept_alive = time.monotonic()
 
-    def _live(self) -> "_Session":
+    def _live(self) -> _Session:
         if self._session is None or self._session.conn.closed:
             raise not_connected(self.display_name)
         return self._session
 
 
-@dataclass(slots=True)
-class _Session:
-    """The resources that `attach` has opened.
+class _StoredNumbers(WalJournal):
+    """Reads an event-sourcing journal: its rows have sequence numbers, and stay in the table.
 
-    Attributes:
-        at: the WAL reader's position.
-        arrived: the LSN that includes a row for which the reader has just waited.
+    ``start: now`` means the slot's start. If the slot has advanced past the backfill's snapshot, a
+    relay without a cursor lists the table again, and a command reads all of it.
     """
 
-    conn: Connection[TupleRow]
-    names: WalNames
-    slot: Slot
-    pages: PostgresPageReader
-    rows: WalRowConverter
-    decoder: Decoder
-    reader: WalReader
-    originals: WalOriginals
-    numbering: Numbering | None
-    watch: _Watch | None
-    overtaken_before: int
-    at: WalPosition | None = None
-    arrived: int | None = None
-    copy: SlotCopy | None = None
-    kept_alive: float = float("-inf")
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[list[JournalRow], bool]:
+        session = self._live()
+        with self._errors():
+            query = self._queries.entity(persistence_id, first, last)
+            return read_rows(session.conn, self._queries, self._limits, query)
 
-    def has_changed(self) -> bool:
-        """Ask whether a single table has changed. A pattern's rows come with their table's name."""
-        return isinstance(self.watch, TableWatch) and self.watch.has_changed()
+    def _seek(
+        self, session: _Session, position: WalPosition, earlier: int, _cursor: Cursor | None, /
+    ) -> list[RowKey]:
+        recent = deque[RowKey](maxlen=RECENT_EVENTS)
 
-    @property
-    def last_number(self) -> int:
-        """The backfill's last number, if events are numbered here."""
-        return self.numbering.last if self.numbering else 0
+        def keep_keys(passed: list[WalRow]) -> None:
+            keys = session.rows.keys(passed, published=True)
+            recent.extend(RowKey(key.persistence_id, key.sequence_nr) for key in keys)
+
+        session.reader.begin(position, earlier, keep_keys)
+        return list(recent)
+
+    def _events(
+        self, session: _Session, found: list[WalRow], _after: WalPosition, /
+    ) -> tuple[list[JournalRow], int]:
+        if self._table.is_pattern:
+            return rows_of_members(session.rows, session.decoder, found)
+        return session.rows.rows(found)
+
+    def _renew_backfill(self, conn: _Conn, lock: _Conn, names: WalNames, slot: Slot, /) -> Slot:
+        """List the table again if the slot has advanced, unless another shard has just done so."""
+        lists = self._is_relay and self._start != "now"
+        if not lists or (slot_status(conn, names).confirmed or 0) <= slot.began:
+            return slot
+        with lock.transaction():
+            lock.execute(names.statement("lock_backfill").encode())
+            if (current := require_slot(conn, self._table)[1]) != slot:
+                return current
+            # A restored cursor would skip the new backfill's rows.
+            conn.execute(names.statement("forget_witnesses").encode())
+            return create_slot(conn, self._url, names, self._start)
+
+    def _reads_whole_table(self, cursor: Cursor | None, /) -> bool:
+        if self._is_relay:
+            return False
+        return isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
+
+
+class _AssignedNumbers(WalJournal):
+    """Reads an outbox table or logical decoding messages, and numbers the events in commit order.
+
+    The slot may hold an event's only copy. So a new cursor starts where the slot is, and a parked
+    event keeps its original row in Kafka.
+    """
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        return replace(super().attach(cursor), remap=self._live().originals.remap)
+
+    def read_entity(self, *_: object, **__: object) -> tuple[list[JournalRow], bool]:
+        self._live()
+        return [], False
+
+    def _seek(
+        self, session: _Session, position: WalPosition, earlier: int, cursor: Cursor | None, /
+    ) -> list[RowKey]:
+        if cursor is None or is_witnessed(cursor):
+            session.reader.begin(position, position.lsn)
+        elif sign := sign_in_log(cursor, self._seek_past_events(session, position, earlier)):
+            raise mismatch(self._state.relay, sign)
+        return []  # each number is new, so the dedupe window needs no keys
+
+    def _seek_past_events(
+        self, session: _Session, position: WalPosition, earlier: int
+    ) -> list[JournalRow]:
+        """Seek to a position; return the last events before it, if their columns still fit."""
+        last = deque[WalRow](maxlen=KEPT_EVENTS)
+        earlier = max(earlier, session.slot.began)
+        session.reader.begin(position, earlier, last.extend, keys_only=False)
+        with suppress(UnfitRowsError):
+            return [event for row in last for event in session.rows.rows([row])[0]]
+        return []
+
+    def _events(
+        self, session: _Session, found: list[WalRow], after: WalPosition, /
+    ) -> tuple[list[JournalRow], int]:
+        first = after.last_number + 1
+        if not self._table.is_pattern:
+            return session.rows.rows(found, first)
+        rows, taken = rows_of_members(session.rows, session.decoder, found)
+        return with_numbers(rows, first), taken
+
+    def _finished(self, session: _Session, page: LivePage, found: list[WalRow], /) -> LivePage:
+        return replace(counted(page), originals=partial(logged_originals, session.decoder, found))
+
+    def _read_backfill(self, session: _Session, position: BackfillPosition) -> Page:
+        page = super()._read_backfill(session, position)
+        if not self._is_relay:
+            return page
+        page = with_missing(page, partial(session.originals.count_listed, session.conn))
+        if isinstance(page.end, WalPosition):  # the last page
+            page = replace(page, missing=page.missing + unlisted_rows(session.conn, session.names))
+        return LivePage(**vars(page), originals=session.originals.of_backfill)
+
+
+def open_wal_journal(target: SqlTarget[JournalTable], options: ReaderOptions) -> JournalReader:
+    """Return the reader that fits the table's layout."""
+    return (_AssignedNumbers if target.table.numbers_events else _StoredNumbers)(target, options)

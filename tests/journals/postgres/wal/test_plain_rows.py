@@ -108,7 +108,7 @@ def compared(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     were_plain: list[bool] = []
     convert = WalRowConverter.rows
 
-    def rows(converter: WalRowConverter, found: Any, first: int | None) -> Any:
+    def rows(converter: WalRowConverter, found: Any, first: int | None = None) -> Any:
         events = converter._converted_here(found, None)
         were_plain.extend([events is not None] * len(found))
         if events is not None:
