@@ -68,8 +68,20 @@ def checkout(tmp_path):
 
 
 def test_no_block_escapes_these_tests():
-    assert re.findall(r"^```(\w+)", _README, re.MULTILINE) == ["sh", "sh"]
+    assert re.findall(r"^```(\w+)", _README, re.MULTILINE) == ["sql", "sh", "text", "sh", "sh"]
     assert set(re.findall(r"^```(\w+)", _GUIDE, re.MULTILINE)) == {"sh", "text"}
+
+
+def test_the_readme_publishes_the_record_that_it_shows(database_url, kafka, app, tmp_path):
+    (table,), (shown,) = code_blocks(_README, "sql"), code_blocks(_README, "text")
+    with psycopg.connect(database_url) as conn:
+        conn.execute(_replaced(table, "orders", f"{app}.orders"))
+    script = _replaced(code_blocks(_README, "sh")[0], "orders", f"{app}.orders")
+    script = _replaced(script, "postgresql://shop@localhost/shop", database_url)
+    script = _replaced(script, "localhost:9092", kafka.bootstrap_servers)
+    printed = _run(script, tmp_path).splitlines()[-1]
+    numbers = re.compile(r"\d{4,}\S*")  # the id and the time come from the clock
+    assert numbers.sub("", printed) == numbers.sub("", shown.strip()), printed
 
 
 def test_getting_started_ends_with_the_printed_read_model(database_url, kafka, app, tmp_path):
@@ -106,8 +118,8 @@ def test_getting_started_works_with_its_own_installation(database_url, kafka, ap
     assert _run(install + script, checkout, PYTHONPATH="").endswith(expected)
 
 
-def test_the_readmes_first_block_runs_the_demo_and_the_tests(checkout):
-    demo, test = code_blocks(_README, "sh")[0].splitlines()
+def test_the_readme_runs_the_demo_and_the_tests(checkout):
+    demo, test = code_blocks(_README, "sh")[1].splitlines()
     # The demo runs in this environment; `-o` skips the installation.
     as_installed = f"VENV='{sys.prefix}' -o '{sys.prefix}/.runnable'"
     assert "delivered" in _run(demo.partition("#")[0] + as_installed, checkout)
@@ -117,7 +129,7 @@ def test_the_readmes_first_block_runs_the_demo_and_the_tests(checkout):
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_make_demo_installs_no_extras_and_no_test_tools(checkout):
-    demo, _ = code_blocks(_README, "sh")[0].splitlines()
+    demo, _ = code_blocks(_README, "sh")[1].splitlines()
     _run(demo, checkout, PYTHONPATH="")
     installed = _run(".venv/bin/python -m pip freeze", checkout, PYTHONPATH="")
     assert re.findall(r"^(?:pytest|ruff|psycopg|boto3)==", installed, re.MULTILINE) == []
