@@ -19,8 +19,14 @@ __all__ = ["offer_to_workers", "shared_broker"]
 
 _SOCKET_VARIABLE = "BRIDGE_TEST_KAFKA_SOCKET"
 
-# It is never killed, so its session must not expire when the machine stalls.
-_SETTINGS = {"broker.session.timeout.ms": "120000"}
+_SETTINGS = {
+    # It is never killed, so its session must not expire when the machine stalls.
+    "broker.session.timeout.ms": "120000",
+    # Many tests write records with old timestamps. Retention runs only at the start, or it would
+    # delete the records of whichever test is running at that moment.
+    "log.initial.task.delay.ms": "0",
+    "log.retention.check.interval.ms": "86400000",
+}
 
 
 @contextmanager

@@ -104,7 +104,8 @@ def test_a_topic_that_is_used_as_soon_as_its_metadata_is_there_loses_nothing(
     assert publisher.open(1_048_588) is None
     for _ in range(25):
         topic = f"{app}.{uuid.uuid4().hex[:8]}"
-        admin.create_topics([NewTopic(topic, 1, 1)])[topic].result(20)
+        kept = NewTopic(topic, 1, 1, config={"retention.ms": "-1"})  # the records date from 1970
+        admin.create_topics([kept])[topic].result(20)
         wait_until(lambda name=topic: name in admin.list_topics(timeout=10).topics)  # type: ignore[misc]
         values = [bytes([n]) * 200_000 for n in range(9)]
         assert publisher.begin() is None
