@@ -1,4 +1,4 @@
-"""Chooses a test run's servers: a given URL, Docker, or a local installation.
+"""Chooses a test run's servers: a given URL, a local installation, or else a container.
 
 An unavailable server is an error that says what to install, never a silent skip.
 """
@@ -53,6 +53,7 @@ MYSQL_VARIABLES = {"mariadb": "BRIDGE_TEST_MARIADB_URL", "mysql": "BRIDGE_TEST_M
 CASSANDRA_VARIABLE = "BRIDGE_TEST_CASSANDRA"
 CASSANDRA_JARS = ServerJars("cassandra")
 KAFKA_VARIABLE = "BRIDGE_TEST_KAFKA"
+CONTAINERS_VARIABLE = "BRIDGE_TEST_CONTAINERS"
 
 Factory = TypeVar("Factory")
 
@@ -67,6 +68,14 @@ class Choice(Generic[Factory]):
 
     description: str
     start: Factory
+
+
+def _uses_container(*, is_installed: bool) -> bool:
+    if os.environ.get(CONTAINERS_VARIABLE) != "1":
+        return not is_installed and docker_answers()
+    if not docker_answers():
+        raise ServiceMissingError(f"{CONTAINERS_VARIABLE}=1 needs a Docker engine; none answers")
+    return True
 
 
 def _given_postgres(url: str, _: Mapping[str, str] | None = None) -> PostgresServer:
@@ -101,9 +110,9 @@ def resolve_postgres(disposable: bool = False) -> Choice[PostgresFactory]:
         where = urlsplit(url)
         start = partial(_given_postgres, url)
         return Choice(f"given, {where.hostname}:{where.port or 5432}", start)
-    if docker_answers():
-        return Choice("Docker", docker_postgres)
     binaries = find_postgres_binaries()
+    if _uses_container(is_installed=binaries is not None):
+        return Choice("Docker", docker_postgres)
     if binaries is None:
         raise ServiceMissingError(
             "tests need PostgreSQL 15 or newer: apt-get install postgresql, "
@@ -138,9 +147,9 @@ def _own_mysql() -> Choice[MysqlFactory]:
 def _own_mariadb() -> Choice[MysqlFactory]:
     if version := os.environ.get("BRIDGE_TEST_MARIADB_VERSION"):
         return Choice(f"{version} from Debian", partial(newer_mariadb, version))
-    if docker_answers():
-        return Choice("Docker", docker_mariadb)
     binary = find_mariadb()
+    if _uses_container(is_installed=binary is not None):
+        return Choice("Docker", docker_mariadb)
     if binary is None:
         raise ServiceMissingError(
             "tests need MariaDB 10.6 or newer: apt-get install mariadb-server, "
@@ -180,9 +189,9 @@ def resolve_kafka(disposable: bool = False) -> Choice[KafkaFactory]:
     address = os.environ.get(KAFKA_VARIABLE)
     if address and not disposable:
         return Choice(f"given, {address}", partial(_given_kafka, address))
-    if docker_answers():
-        return Choice("Docker", docker_kafka)
     missing = kafka_tools_missing()
+    if _uses_container(is_installed=not missing):
+        return Choice("Docker", docker_kafka)
     if missing:
         raise ServiceMissingError(
             f"tests need Kafka: apt-get install {' '.join(missing)}, "

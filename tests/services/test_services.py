@@ -265,6 +265,7 @@ def test_a_reserved_port_cannot_be_reserved_again() -> None:
 
 def test_a_given_server_is_used_first_but_never_broken(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BRIDGE_TEST_POSTGRES_URL", "postgresql://me:secret@db.example:5433/x")
+    monkeypatch.setenv("BRIDGE_TEST_CONTAINERS", "1")
     monkeypatch.setattr(resolver, "docker_answers", lambda: True)
     assert resolver.resolve_postgres().description == "given, db.example:5433"
     assert resolver.resolve_postgres(disposable=True).description == "Docker"
@@ -272,7 +273,29 @@ def test_a_given_server_is_used_first_but_never_broken(monkeypatch: pytest.Monke
         GivenRunner().kill()
 
 
+@pytest.mark.parametrize(
+    ("installed", "requested", "source"),
+    [("/bin", "", "installed"), ("/bin", "1", "Docker"), (None, "", "Docker")],
+)
+def test_a_container_is_used_only_for_a_missing_server_or_on_request(
+    monkeypatch, installed, requested, source
+):
+    monkeypatch.setenv("BRIDGE_TEST_CONTAINERS", requested)
+    monkeypatch.delenv("BRIDGE_TEST_MARIADB_VERSION", raising=False)
+    monkeypatch.setattr(resolver, "docker_answers", lambda: True)
+    monkeypatch.setattr(resolver, "find_postgres_binaries", lambda: installed)
+    monkeypatch.setattr(resolver, "find_mariadb", lambda: installed)
+    monkeypatch.setattr(resolver, "kafka_tools_missing", lambda: [] if installed else ["maven"])
+    choices = (
+        resolver.resolve_postgres(disposable=True),
+        resolver.resolve_mysql("mariadb", disposable=True),
+        resolver.resolve_kafka(disposable=True),
+    )
+    assert {one.description.partition(",")[0] for one in choices} == {source}
+
+
 def test_a_missing_server_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("BRIDGE_TEST_CONTAINERS", raising=False)
     monkeypatch.delenv("BRIDGE_TEST_POSTGRES_URL", raising=False)
     monkeypatch.delenv("BRIDGE_TEST_MARIADB_URL", raising=False)
     monkeypatch.delenv("BRIDGE_TEST_KAFKA", raising=False)
