@@ -15,7 +15,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
 
 .PHONY: setup python packages upgrade demo quickstart docs lint compiled prepared \
   test-fast test test-extended test-stores test-full test-failover test-versions test-consumers test-mysqlclient \
-  simulate chaos soak benchmark
+  test-newest-python simulate chaos soak benchmark
 
 # In parallel: each keeps one core busy.
 setup: python
@@ -113,6 +113,15 @@ test-fast: WORKERS = auto
 test-fast: compiled
 	$(EVERYDAY) -m 'not (servers or extended or stores or slow)'
 
+# The same tests in a second environment, whose Python comes from conda-forge.
+NEWEST_PYTHON := 3.14
+test-newest-python: $(VENV)/.ready
+	python=$$($(BIN)/python -c 'from tests.services.conda import CondaPackage; \
+	  print(CondaPackage("python", "$(NEWEST_PYTHON)").program("python"))') \
+	  && PIP_COMPILE=false $(MAKE) --no-print-directory test-fast \
+	  PYTHON="$$python" VENV=$(VENV)/python$(NEWEST_PYTHON)
+
+# Those tests, and one case on real servers for each guarantee and each task of the manual.
 test: prepared
 	$(EVERYDAY) -m 'not (extended or stores or slow)'
 

@@ -32,7 +32,7 @@ jobs:
         run: |
           apt-get update -q
           apt-get install -y -q --no-install-recommends bzip2 ca-certificates curl git make procps
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests read earlier releases from the history
           persist-credentials: false
