@@ -43,14 +43,14 @@ def _outcomes(folder, selection):
 
 
 def test_tiers_follow_from_fixtures_and_are_enforced(tmp_path):
-    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n  servers\n  stores\n")
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n  servers\n  stores\n  extended\n")
     (tmp_path / "test_sample.py").write_text(_SAMPLE)
     assert _outcomes(tmp_path, "not (servers or stores)") == {
         "plain": "PASSED",
         "hidden": "FAILED",
         "starts": "FAILED",
     }
-    assert _outcomes(tmp_path, "servers and not stores") == {
+    assert _outcomes(tmp_path, "extended and not stores") == {
         "indirect": "PASSED",
         "named[indirect]": "PASSED",
         "marked": "PASSED",

@@ -2,6 +2,8 @@
 
 A test needs a server if one of its fixtures has the server in its name. A parameter that names a
 fixture counts as that fixture. Any other test that uses a server carries the marker itself.
+
+A test on servers is `extended`, unless the testing page names it first for a guarantee or a task.
 """
 
 from collections import defaultdict
@@ -10,6 +12,7 @@ from enum import IntEnum
 
 import pytest
 
+from tests.docs.guarantees import leading_tests
 from tests.services.processes import start_hooks
 
 __all__ = ["Tier", "slow", "tier_of_names"]
@@ -102,6 +105,8 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     for item in items:
         if tier := tier_of_names(_fixture_names(item)):
             item.add_marker(tier.name.lower())
+        if item.get_closest_marker("servers") and item.nodeid not in leading_tests():
+            item.add_marker("extended")
         if item.get_closest_marker("sampled"):
             sampled[item.parent, item.originalname].append(item)
     for cases in sampled.values():

@@ -8,8 +8,6 @@ import pytest
 from tests.compaction.cleaner import COMPACTED, compact
 from tests.integration.administration import Administrator
 
-pytestmark = pytest.mark.extended
-
 
 def test_an_existing_topic_is_continued_as_the_hint_says(store):
     topic = f"{store.app}.red"

@@ -17,7 +17,7 @@ def _slow(*values):
     return pytest.param(*values, marks=pytest.mark.slow)
 
 
-@pytest.fixture(params=[pytest.param("postgresql", marks=pytest.mark.extended), _slow("mariadb")])
+@pytest.fixture(params=["postgresql", _slow("mariadb")])
 def any_states(request, tmp_path, database_url, mysql_database, kafka, app):
     is_postgres = request.param == "postgresql"
     url = database_url if is_postgres else mysql_database("mariadb", **READABLE_LOG)
@@ -89,7 +89,6 @@ def test_on_mysql_random_ids_show_no_order(tmp_path, logged_url, kafka, app, tim
     assert states.reanchor(*() if timed else ("--if-unknown", "skip")) == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("journal", [{}, _slow(_TRIGGER)], ids=["log", "trigger"])
 def test_the_clean_up_deletes_superseded_rows(states, journal):
     def move_cursors():
@@ -122,7 +121,6 @@ def test_a_tombstones_row_goes_only_with_the_older_rows(any_states):
     assert rows_after_clean_up() == 0
 
 
-@pytest.mark.extended
 def test_a_second_replay_does_not_pass_over_a_tombstone_that_has_gone(states):
     first, second = (f"{states.app}--replay-{n}" for n in (1, 2))
     Administrator(states.servers).create_topic(first, {"cleanup.policy": "compact"})
@@ -151,7 +149,6 @@ def test_a_row_that_a_poller_has_passed_over_stops_the_start(any_states):
     assert states.projected() == {"b": 2}
 
 
-@pytest.mark.extended
 def test_the_clean_up_keeps_a_newer_row_that_a_filter_left_out(states):
     def rows_after_clean_up():
         clean_up(states, lambda: (states.change(last=[1]), states.drain()))
@@ -171,7 +168,6 @@ def test_the_clean_up_keeps_a_newer_row_that_a_filter_left_out(states):
     assert rows_after_clean_up() == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["json", _slow("raw"), _slow("debezium")])
 def test_a_null_payload_is_a_deletion_in_each_format(states, name):
     states.start(records={"format": name})
@@ -185,7 +181,6 @@ def test_a_null_payload_is_a_deletion_in_each_format(states, name):
     assert states.reanchor() == []
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("ordering", ["wal", _slow("auto")])
 def test_a_cut_over_publishes_only_newer_events(tmp_path, database_url, kafka, app, ordering):
     outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=True)

@@ -36,7 +36,6 @@ def _require_kept(found: Any) -> None:
     assert found["clean"] is True
 
 
-@pytest.mark.extended
 def test_the_usual_way_loses_events_and_bridge_does_not(tmp_path: Path) -> None:
     answer = run_demo(tmp_path, "--events", "600", "--json")
     assert answer.code == 0, answer.err

@@ -60,7 +60,6 @@ def test_the_result_is_the_same(
     assert _schemas(database_url) == []
 
 
-@pytest.mark.extended
 def test_an_interrupted_demo_leaves_nothing_on_the_servers(
     tmp_path: Path, database_url: str, kafka: KafkaBroker
 ) -> None:

@@ -5,8 +5,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from tests.django.settings import database_settings
 from tests.projections.stores.databases import run_sql
 
@@ -59,7 +57,6 @@ asyncio.run(work_beside_a_peer(with_tenant, DjangoStore()))
 """
 
 
-@pytest.mark.extended
 def test_each_tenant_counts_its_own_events(database_url, tmp_path):
     section = (_ROOT / "docs/django.md").read_text().partition("## A schema per tenant")[2]
     database = database_settings(database_url, ENGINE="django_tenants.postgresql_backend")

@@ -137,11 +137,10 @@ def bridge(migrated, kafka, app, tmp_path):
     return bridge
 
 
-@pytest.mark.extended
 @pytest.mark.servers
 @pytest.mark.parametrize(
     "url",
-    ["psycopg", *(pytest.param(one, marks=pytest.mark.extended) for one in ("sqlite", "mariadb"))],
+    ["psycopg", "sqlite", "mariadb"],
     indirect=True,
 )
 def test_after_flush_and_load_the_relay_stops_and_a_reanchor_doubles_nothing(bridge, tmp_path):
@@ -164,7 +163,6 @@ def test_after_flush_and_load_the_relay_stops_and_a_reanchor_doubles_nothing(bri
 
 
 @pytest.mark.servers
-@pytest.mark.extended
 def test_a_relay_that_runs_during_flush_and_load_stops(bridge, tmp_path):
     _append(*_ENTITIES)
     bridge.run("relay", "--until-caught-up")

@@ -21,9 +21,8 @@ _RELAY = ("relay", "--until-caught-up")
 _REANCHOR = ("cursors", "reanchor", "--yes")
 
 
-def _on(first, *extended):
-    others = (pytest.param(one, marks=pytest.mark.extended) for one in extended)
-    return pytest.mark.parametrize("url", [first, *others], indirect=True)
+def _on(*databases):
+    return pytest.mark.parametrize("url", databases, indirect=True)
 
 
 def _refused(bridge, reason, *command):
@@ -41,7 +40,6 @@ def _is_marked(url):
     return any(value for (value,) in run_sql(url, query))
 
 
-@pytest.mark.extended
 @_on("psycopg", "sqlite", "mariadb")
 def test_reanchor_refuses_a_flushed_journal_until_a_dump_is_loaded(bridge, migrated, tmp_path):
     _append("anna")
@@ -77,7 +75,6 @@ def _catch_up(bridge):
     return applied()
 
 
-@pytest.mark.extended
 @_on("sqlite")
 def test_after_flush_a_worker_stops_until_a_load_or_new_topics(bridge, kafka, app, tmp_path):
     _append("anna", "anna")
@@ -98,7 +95,6 @@ def test_after_flush_a_worker_stops_until_a_load_or_new_topics(bridge, kafka, ap
     assert _catch_up(bridge) == [1]
 
 
-@pytest.mark.extended
 @_on("sqlite")
 def test_a_relay_does_not_reanchor_a_flushed_journal_and_a_reset_works(
     bridge, migrated, kafka, app

@@ -53,7 +53,6 @@ def _append_and_read():
     return [event.type for event in read_events(connection, "anna")]
 
 
-@pytest.mark.extended
 @pytest.mark.filterwarnings("ignore:Did not recognize type 'xid8'")
 def test_the_tables_equal_those_of_init_and_a_store_and_existing_ones_are_kept(url, use, tmp_path):
     use(default=database_settings(url))

@@ -283,7 +283,6 @@ def test_two_workers_lose_no_update_and_no_attempt(parallel):
     assert Total.objects.get().events == 2 * len(ALL)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("url", [DATABASES[1], *slow("sqlite", "mariadb")], indirect=True)
 def test_a_hung_handler_holds_no_lock_and_never_commits():
     released, outcome = threading.Event(), []
@@ -423,7 +422,6 @@ def test_two_projections_that_save_one_row_learn_of_each_other_from_the_database
 
 
 @on_servers
-@pytest.mark.extended
 def test_a_hung_call_fails_once_its_transaction_has_ended():
     release = threading.Event()
     handler, _ = then(release.wait)

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.docs.guarantees import PROOFS, named_tests, table_rows
+from tests.docs.guarantees import PROOFS, leading_tests, named_tests, table_rows
 from tests.docs.pages import sections
 
 _ROOT = Path(__file__).parents[2]
@@ -45,6 +45,14 @@ def test_each_crash_and_outage_has_an_entry():
     assert list(table_rows(PROOFS["Crashes and outages"])) == list(failures)
 
 
+def test_each_task_page_has_an_entry():
+    pages = [
+        page for name in ("how-to", "operations") for page in (_ROOT / "docs" / name).glob("*.md")
+    ]
+    links = [f"(../{page.parent.name}/{page.name})" for page in pages]
+    assert [link for link in links if link not in PROOFS["Tasks"]] == []
+
+
 def test_continuous_integration_collects_each_named_test():
-    named = named_tests()
+    named = named_tests() | leading_tests()
     assert named - _collected_by_ci({name.partition("::")[0] for name in named}) == set()

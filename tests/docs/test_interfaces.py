@@ -161,19 +161,16 @@ def check_tables(tmp_path, capsys):
 _LAYOUTS = [{"layout": "bridge"}, {"layout": "actor-ts"}]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("journal", [*_LAYOUTS, {"ordering": "counter"}, {"ordering": "wal"}])
 def test_the_tables_on_postgresql_are_documented(check_tables, database_url, journal):
     check_tables(database_url, journal)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("journal", [*_LAYOUTS, {"ordering": "binlog"}])
 def test_the_tables_on_mariadb_are_documented(check_tables, logged_url, journal):
     check_tables(logged_url, journal)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("journal", _LAYOUTS)
 def test_the_tables_on_sqlite_are_documented(check_tables, tmp_path, journal):
     check_tables(f"sqlite:///{tmp_path}/shop.db", journal)

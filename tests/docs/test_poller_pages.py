@@ -19,8 +19,6 @@ from tests.docs.pages import code_blocks, sections
 from tests.integration.poller import PolledOutbox
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _DOCS = Path(__file__).parents[2] / "docs"
 _POSTGRESQL, _MYSQL = (
     (_DOCS / "how-to" / f"poller-{name}.md").read_text(encoding="utf-8")

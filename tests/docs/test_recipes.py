@@ -11,8 +11,6 @@ from ruamel.yaml import YAML
 from tests.docs.pages import code_blocks, sections
 from tests.ops.cut_over.outbox import Outbox
 
-pytestmark = pytest.mark.extended
-
 _DOCS = Path(__file__).parents[2] / "docs"
 _SERIALISED = sections((_DOCS / "formats.md").read_text(), 2)["Serialised by the application"]
 _DUE = sections((_DOCS / "sources" / "outbox-tables.md").read_text(), 2)["Rows that are due later"]

@@ -78,7 +78,6 @@ def _run_readme(database_url, kafka, app, tmp_path, port, example, more):
     return printed, expected
 
 
-@pytest.mark.extended
 def test_the_readme_runs_as_printed(run_readme):
     printed, expected = run_readme("shop", _MORE_REQUESTS)
     assert expected in re.sub(r'"id":"[0-9a-f-]{36}"', '"id":"…"', printed), printed
@@ -88,7 +87,6 @@ def test_the_readme_runs_as_printed(run_readme):
     assert "Application shutdown complete" in printed
 
 
-@pytest.mark.extended
 def test_the_django_readme_runs_as_printed(run_readme):
     printed, expected = run_readme("django_shop", _MORE_FOR_DJANGO)
     assert [line for line in expected.splitlines() if line not in printed] == [], printed

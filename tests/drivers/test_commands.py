@@ -72,7 +72,6 @@ def _run(shop, command):
     return ended.code, " ".join((ended.out + ended.err).split())
 
 
-@pytest.mark.extended
 def test_a_refused_login_exits_with_3(shop, postgres):
     _point(shop, f"postgres://nobody@{postgres.host}:{postgres.port}/postgres")
     for command in _COMMANDS:
@@ -80,7 +79,6 @@ def test_a_refused_login_exits_with_3(shop, postgres):
         assert (code, "login was rejected" in printed) == (3, True), (command, printed)
 
 
-@pytest.mark.extended
 def test_several_hosts_work_and_sessions_are_closed(shop, postgres, closed_port):
     hosts = f"127.0.0.1:{closed_port},{postgres.host}:"
     _point(shop, shop.url.replace("postgresql:", "postgres:").replace(f"{postgres.host}:", hosts))
@@ -102,7 +100,6 @@ def test_several_hosts_work_and_sessions_are_closed(shop, postgres, closed_port)
 @pytest.mark.parametrize(
     "command", ["verify", "relay", pytest.param("project totals:totals", marks=pytest.mark.slow)]
 )
-@pytest.mark.extended
 def test_sigterm_ends_a_handshake(shop, silent_server, command):
     """The other commands leave SIGTERM to the operating system."""
     port = silent_server.getsockname()[1]

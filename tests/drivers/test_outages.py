@@ -22,8 +22,6 @@ from tests.integration.standby import primary_server, standby_of
 from tests.service.port import served
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _CATCH_UP = ("relay", "--until-caught-up")
 
 

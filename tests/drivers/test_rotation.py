@@ -12,8 +12,6 @@ from tests.hostile.targets import BRIDGE, BRIDGE_WAL, GENERIC
 from tests.integration.stage import Stage, rows
 from tests.service.port import served
 
-pytestmark = pytest.mark.extended
-
 _SECRET = "hunter2"
 _SLOW = pytest.mark.slow
 

@@ -43,7 +43,7 @@ def scene(request, case, kafka, tmp_path):
 
 
 def _parameter(case):
-    mark = pytest.mark.extended if case.in_ci else pytest.mark.slow
+    mark = () if case.in_ci else pytest.mark.slow
     return pytest.param(case, id=f"{case.code}-{case.cause.__name__}-{case.kind}", marks=mark)
 
 

@@ -25,7 +25,6 @@ _LIMIT_S = 180
 
 
 @pytest.mark.servers
-@pytest.mark.extended
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("store", "kind", "kills"),

@@ -52,13 +52,9 @@ def _name(value: object) -> str | None:
     [
         Scenario(BRIDGE, rows=3_000, kills=3, partitions=1),
         Scenario(BRIDGE_GAPS, rows=3_000, kills=3, partitions=6),
-        pytest.param(
-            Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6), marks=pytest.mark.extended
-        ),
+        Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6),
         Scenario(ACTOR_TS_WAL, rows=3_000, kills=3, partitions=1),
-        pytest.param(
-            Scenario(UNNUMBERED_WAL, rows=3_000, kills=3, partitions=1), marks=pytest.mark.extended
-        ),
+        Scenario(UNNUMBERED_WAL, rows=3_000, kills=3, partitions=1),
     ],
     ids=_name,
 )
@@ -113,7 +109,6 @@ def test_every_event_arrives_once_and_in_order_from_mysql(
         ),
         pytest.param(
             Scenario(MYSQL_UNNUMBERED_BINLOG, rows=2_500, kills=3, partitions=6),
-            marks=pytest.mark.extended,
         ),
         pytest.param(
             Scenario(MYSQL_UNNUMBERED_BINLOG, rows=20_000, kills=20, partitions=1, seed=2),

@@ -66,7 +66,6 @@ def model_url(
     ],
     ids=["small", "full"],
 )
-@pytest.mark.extended
 def test_the_read_model_is_the_fold_of_the_journal_after_repairs(
     events: int,
     faults: tuple[str, ...],

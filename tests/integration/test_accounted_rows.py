@@ -7,8 +7,6 @@ import pytest
 from bridge.core.model.runs import MAX_RUNS
 from tests.integration.outbox_stage import OutboxStage
 
-pytestmark = pytest.mark.extended
-
 _TENANTS = {"persistence_id": ["$schema", "aggregateid"], "tags_column": "aggregatetype"}
 
 

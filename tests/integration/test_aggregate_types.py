@@ -87,7 +87,6 @@ def test_a_null_payload_holds_up_only_its_own_aggregate(outbox):
     bridge.verify()
 
 
-@pytest.mark.extended
 def test_an_id_that_was_parked_without_a_type_is_listed_and_released(outbox, monkeypatch):
     with monkeypatch.context() as patch:  # as version 0.1.0 parks
         patch.setattr(ParkedEntities, "_type_of", lambda *_: None)

@@ -210,7 +210,6 @@ def _stored(stage: ForeignStage) -> list[Event]:
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
 )
-@pytest.mark.extended
 def test_rows_moved_between_partitions_are_not_duplicated(
     target: Target, environment: Environment
 ) -> None:

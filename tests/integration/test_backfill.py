@@ -69,7 +69,6 @@ def _published_through_a_kill(stage: ForeignStage, timed: Timed, order: str) -> 
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=pytest.mark.slow)], ids=_name
 )
-@pytest.mark.extended
 def test_entities_are_interleaved_by_event_time(target: Target, environment: Environment) -> None:
     timed = _timed(backwards=False)
     with foreign_stage(environment, target, relay={"batch_max_records": 10}) as stage:
@@ -95,7 +94,6 @@ def test_backfill_goes_entity_by_entity_if_timestamps_decrease(
 
 
 @pytest.mark.parametrize("target", [*slow(BRIDGE, ACTOR_TS_COLUMNS), ACTOR_TS_OUTBOX], ids=_name)
-@pytest.mark.extended
 def test_starting_from_now_publishes_only_rows_not_visible_at_the_first_start(
     target: Target, environment: Environment
 ) -> None:

@@ -108,11 +108,7 @@ def _fails_when_frozen(stage: Stage, relay: Relay, failure: str) -> bool:
     return failure in relay.printed()
 
 
-_LOST_IN_CI = {
-    ("auto", Api.PRODUCE): (),
-    ("auto", Api.END_TXN): pytest.mark.extended,
-    ("librdkafka", Api.END_TXN): (),
-}
+_LOST_IN_CI = {("auto", Api.PRODUCE), ("auto", Api.END_TXN), ("librdkafka", Api.END_TXN)}
 
 
 @pytest.mark.parametrize(
@@ -122,7 +118,7 @@ _LOST_IN_CI = {
             publisher,
             api,
             id=f"{publisher}-{api.name.lower()}",
-            marks=_LOST_IN_CI.get((publisher, api), pytest.mark.slow),
+            marks=() if (publisher, api) in _LOST_IN_CI else pytest.mark.slow,
         )
         for publisher in ("auto", "librdkafka")
         for api in Api
@@ -150,7 +146,6 @@ def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
             _expect_all(stage, relay)
 
 
-@pytest.mark.extended
 def test_relays_with_different_publishers_take_turns(make_stage: StageFactory) -> None:
     stage = make_stage()
     with Load(stage.url, pause_s=_CALM_S):

@@ -11,8 +11,6 @@ from tests.integration.log_bypass import bypass_the_log, prepare_bypass
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.logs.capture import capture_logs
 
-pytestmark = pytest.mark.extended
-
 _HOUR_MS = 3_600_000
 _OLD = "UPDATE outbox SET created_at = '2020-01-01' WHERE message_key <> 'young'"
 either_way = pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])

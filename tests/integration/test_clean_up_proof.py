@@ -21,7 +21,6 @@ from tests.integration.cleaning import (
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.logs.capture import capture_logs
 
-extended = pytest.mark.extended
 either_way = pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
 
 
@@ -72,7 +71,6 @@ def test_no_row_is_deleted_until_a_reanchor_has_refilled_a_deleted_topic(on_post
     _lose_a_topic(on_postgres, log=True)
 
 
-@extended
 @pytest.mark.parametrize(
     ("product", "log"),
     [
@@ -87,7 +85,6 @@ def test_the_same_holds_for_the_other_orderings(request, tmp_path, kafka, app, p
     _lose_a_topic(PolledOutbox(tmp_path, url, kafka.bootstrap_servers, app), log)
 
 
-@extended
 @pytest.mark.sampled
 @either_way
 @pytest.mark.parametrize("cleans_up", [True, False], ids=["from the start", "later"])
@@ -108,7 +105,6 @@ def test_a_row_that_an_earlier_filter_left_out_stays_until_it_is_published(outbo
     assert _keys_in(outbox, other) == ["backfill", "included", "left out"]
 
 
-@extended
 @either_way
 @pytest.mark.sampled
 def test_the_same_events_row_for_a_second_topic_is_published_or_stays(outbox, log):
@@ -136,7 +132,6 @@ def test_the_same_events_row_for_a_second_topic_is_published_or_stays(outbox, lo
     assert not log or "after" not in {key for _, key in left}
 
 
-@extended
 @pytest.mark.sampled
 @either_way
 def test_of_a_parked_entity_only_the_discarded_row_stays(outbox, log):
@@ -159,7 +154,6 @@ def test_of_a_parked_entity_only_the_discarded_row_stays(outbox, log):
     assert (json.loads(body)["n"], outbox.consumed()["a"]) == (1, [0, 2])
 
 
-@extended
 def test_a_reanchor_takes_a_parked_event_neither_for_a_repeat_nor_for_published(on_postgres):
     outbox = on_postgres
     outbox.configure_for(log=False, delete_after_ms=0)
@@ -173,7 +167,6 @@ def test_a_reanchor_takes_a_parked_event_neither_for_a_repeat_nor_for_published(
     assert left_by_clean_up(outbox) == ["a"] * 3
 
 
-@extended
 @pytest.mark.sampled
 @either_way
 def test_a_journal_that_began_now_cleans_up_later_and_keeps_its_older_rows(outbox, log):
@@ -195,7 +188,6 @@ def test_a_journal_that_began_now_cleans_up_later_and_keeps_its_older_rows(outbo
     assert set(outbox.written) - set(outbox.consumed()) == {*skipped, "old"}
 
 
-@extended
 @pytest.mark.sampled
 @either_way
 def test_a_journal_that_began_now_gets_its_deleted_topic_back(outbox, log):
@@ -219,7 +211,6 @@ def test_a_journal_that_began_now_gets_its_deleted_topic_back(outbox, log):
     assert not log or "old" not in published
 
 
-@extended
 def test_the_hint_for_rows_from_before_the_clean_up_deletes_those_in_the_topics(outbox):
     outbox.configure_for(log=True)
     outbox.bridge.call("init")
@@ -235,7 +226,6 @@ def test_the_hint_for_rows_from_before_the_clean_up_deletes_those_in_the_topics(
     assert left_by_clean_up(outbox) == ["changed"]
 
 
-@extended
 def test_rows_stay_after_the_topics_were_reset(on_postgres):
     outbox, administrator = on_postgres, Administrator(on_postgres.servers)
     outbox.configure_for(log=True, delete_after_ms=0, columns={"sent": None}, topics=_own(outbox))
@@ -254,7 +244,6 @@ def _own(outbox):
     return {"name": "{app}.{tag}", "map": {outbox.topic: outbox.topic}}
 
 
-@extended
 @either_way
 def test_no_row_is_deleted_while_one_shard_lags(on_postgres, log):
     outbox, keys = on_postgres, [f"k{n}" for n in range(8)]

@@ -81,7 +81,6 @@ def _wait_until_replaced(cluster: KafkaBroker, node: int) -> None:
     wait_until(replaced, 90, f"other leaders than broker {node}")
 
 
-@pytest.mark.extended
 def test_a_broker_killed_inside_a_transaction_loses_and_duplicates_nothing(
     spread: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
@@ -102,7 +101,6 @@ def test_a_broker_killed_inside_a_transaction_loses_and_duplicates_nothing(
     assert '"publisher": "bulk"' in relay.printed()
 
 
-@pytest.mark.extended
 def test_a_broker_frozen_inside_a_transaction_loses_and_duplicates_nothing(
     spread: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
@@ -123,7 +121,6 @@ def test_a_broker_frozen_inside_a_transaction_loses_and_duplicates_nothing(
     assert '"publisher": "bulk"' in relay.printed()
 
 
-@pytest.mark.extended
 def test_an_election_away_and_back_loses_and_duplicates_nothing(
     spread: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
@@ -263,7 +260,6 @@ def test_throttled_by_a_quota_the_relay_is_slow_and_gets_through(
     trio.judge()
 
 
-@pytest.mark.extended
 def test_a_new_topic_is_found_whichever_broker_is_queried(cluster: KafkaBroker, app: str) -> None:
     """Other brokers learn of a topic shortly after the broker that created it."""
     one, *others = (
@@ -282,6 +278,5 @@ def outage(cluster: KafkaBroker, app: str) -> RealOutage:
     return RealOutage(cluster, app)
 
 
-@pytest.mark.extended
 class TestOutage(OutageContract):
     """A broker is down while transactions complete."""

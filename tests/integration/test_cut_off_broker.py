@@ -19,7 +19,7 @@ from tests.integration.sqlite_stage import SqliteStage
 from tests.services.kafka import CONTROLLER_HOST, kafka_with_one_controller
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 _CUT_OFF = 3
 _LED_BY = {1: [1, 2, 3], 2: [2, 1, 3], 3: [3, 1, 2]}

@@ -18,7 +18,7 @@ _UNFLUSHED = {"synchronous_commit": "off", "wal_writer_delay": "10s"}
 @pytest.mark.parametrize(
     ("settings", "kills"),
     [
-        pytest.param(_UNFLUSHED, 3, id="unflushed", marks=pytest.mark.extended),
+        pytest.param(_UNFLUSHED, 3, id="unflushed"),
         pytest.param({}, 12, id="synchronous-many", marks=pytest.mark.slow),
         pytest.param(_UNFLUSHED, 12, id="unflushed-many", marks=pytest.mark.slow),
     ],

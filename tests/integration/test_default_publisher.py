@@ -39,8 +39,6 @@ from tests.services.ports import reserve_port
 from tests.services.secured_kafka import PASSWORD, start_secured_kafka, token_endpoint
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _ROOT = Path(__file__).parents[2]
 _BATCH_BYTES = 1_000_000
 _WAYS = (

@@ -31,7 +31,6 @@ _SLOW = pytest.mark.slow
     ],
     ids=lambda target: target.name,
 )
-@pytest.mark.extended
 def test_on_postgres(
     target: HostileTarget, database_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:

@@ -9,7 +9,6 @@ from tests.tiers import slow
 
 
 @pytest.mark.parametrize("name", [*slow("raw"), "json"])
-@pytest.mark.extended
 def test_commands_and_projections_work(sqlite_stage, name):
     check_commands(sqlite_stage, {"records": {"format": name, "unwrap": True}})
 

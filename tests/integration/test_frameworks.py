@@ -25,7 +25,6 @@ _LIMIT_S = 120.0
 @pytest.mark.parametrize(
     "make", [EventsourcingWriter, pytest.param(PekkoWriter, marks=pytest.mark.slow)]
 )
-@pytest.mark.extended
 def test_a_running_framework_notices_nothing_and_loses_nothing(
     make: type[FrameworkWriter],
     tmp_path: Path,

@@ -7,8 +7,6 @@ import pytest
 from tests.integration.poller import PolledOutbox, url_of
 from tests.services.mysql import READABLE_LOG
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.fixture
 def outbox(request, tmp_path, kafka, app, product):

@@ -25,7 +25,6 @@ def _body(key="a", at="2026-03-02T10:15:30.1239+01:00", **more):
     return json.dumps({"head": json.dumps(head), "data": {"n": 1}} | more)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["text", "jsonb"])
 @pytest.mark.parametrize("ordering", ["snapshot", "wal"])
 @pytest.mark.sampled

@@ -8,8 +8,6 @@ import pytest
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import url_of
 
-pytestmark = pytest.mark.extended
-
 _REANCHOR = ("cursors", "reanchor", "--yes")
 _REINSTALL = (["uninstall"], ["init"], [*_REANCHOR, "--drop-events"])
 _IGNORED = "but began with `start: now`"

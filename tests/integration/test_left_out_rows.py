@@ -7,8 +7,6 @@ import pytest
 from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.fixture(params=["postgres", "mariadb"])
 def stage(request, tmp_path, kafka, app):

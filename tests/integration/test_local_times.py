@@ -14,8 +14,6 @@ from bridge.journals.registry import open_outbox_table
 from tests.hostile.relays import Relay
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 
-pytestmark = pytest.mark.extended
-
 _HOUR_MS = 3_600_000
 _TOKYO = ZoneInfo("Asia/Tokyo")
 

@@ -5,8 +5,6 @@ import pytest
 from tests.integration.log_bypass import bypass_the_log, prepare_bypass
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.mark.parametrize("database", DATABASES)
 def test_the_hint_of_verify_publishes_the_row_once(request, tmp_path, kafka, app, database):

@@ -14,8 +14,6 @@ from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _REANCHOR = ("cursors", "reanchor", "--yes")
 _TIME = 1_700_000_000_000
 _AGES = {"id": {"id": "n"}, "timestamp": {"timestamp": "n", "timestamp_format": "ms"}}

@@ -148,7 +148,6 @@ def test_no_event_is_lost_in_an_upgrade_to_version_18(tmp_path, kafka, app, monk
                 one.bridge.verify()
 
 
-@pytest.mark.extended
 def test_rows_without_a_time_are_the_same_history_after_their_copies_are_purged(stage):
     stage.create_outbox()
     stage.configure(ordering="snapshot", start="now")
@@ -164,7 +163,6 @@ def test_rows_without_a_time_are_the_same_history_after_their_copies_are_purged(
     _refused(stage, _REANCHOR, "not the same history")
 
 
-@pytest.mark.extended
 def test_a_seal_needs_every_event_published_and_can_be_called_off(stage):
     stage.create_outbox()
     stage.configure()
@@ -206,7 +204,6 @@ def test_a_row_that_commits_while_the_seal_waits_for_its_lock_undoes_the_seal(st
     stage.write("a", 2)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["no seal", "removed seal", "new table"])
 def test_a_new_slot_is_refused_if_rows_may_have_been_written_before_it(stage, fault):
     stage.create_outbox("outbox_a")
@@ -259,7 +256,6 @@ def managed(tmp_path, private_postgres, kafka, app):
 _SEAL_MESSAGES = (*_SEAL, "--accept-loss-from", "admin", *_SUPERUSER)
 
 
-@pytest.mark.extended
 def test_a_seal_of_messages_keeps_writers_out_until_the_last_one_is_lifted(managed):
     first, second = managed
     url, grants = first.url, first.sql(_GRANTS)
@@ -299,7 +295,6 @@ def test_a_seal_of_messages_keeps_writers_out_until_the_last_one_is_lifted(manag
     assert "reanchor" in first.bridge.end_of_call("verify", "--json").json["coverage"]["given_up"]
 
 
-@pytest.mark.extended
 def test_a_lockout_that_was_opened_is_refused_and_still_undone(managed):
     first, second = managed
     grants = first.sql(_GRANTS)

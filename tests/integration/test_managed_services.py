@@ -26,9 +26,7 @@ _INSERT = (
 
 def _cases(profiles, sample):
     return [
-        pytest.param(
-            one, id=name, marks=pytest.mark.extended if name == sample else pytest.mark.slow
-        )
+        pytest.param(one, id=name, marks=() if name == sample else pytest.mark.slow)
         for name, one in profiles.items()
     ]
 
@@ -66,7 +64,6 @@ def test_mysql(profile, private_mysql, tmp_path, kafka, app) -> None:
     _adopt(OutboxStage(tmp_path, url, kafka.bootstrap_servers, app), profile.ordering)
 
 
-@pytest.mark.extended
 def test_shards_confirm_their_reads_by_commits_through_a_pooler(
     database_url, pooled_url, tmp_path, kafka, app
 ) -> None:

@@ -53,7 +53,6 @@ def test_settings_reach_tag_topics_but_not_the_relays_state(sqlite_stage):
 
 
 @pytest.mark.parametrize("wrong", [{"retention.mss": 1}, *slow({"retention.ms": "a week"})])
-@pytest.mark.extended
 def test_a_rejected_setting_stops_the_relay_and_parks_nothing(sqlite_stage, wrong):
     stage = sqlite_stage
     assert stage.drain().code == 0  # the internal topics exist
@@ -113,7 +112,6 @@ def _run_script(script, folder):
     subprocess.run(["sh", "-c", script], env=os.environ | {"PATH": path}, check=True)
 
 
-@pytest.mark.extended
 def test_without_creation_the_relay_runs_on_the_planned_topics(sqlite_stage, tmp_path):
     stage = sqlite_stage
     stage.configure(topics={"create": False})
@@ -208,7 +206,6 @@ def test_a_limit_on_the_only_copies_is_named(sqlite_stage, monkeypatch):
     assert _unsafe(stage.drain()) == named
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(600)
 def test_new_topics_fit_a_cluster_with_two_replicas_and_unclean_elections(
     private_kafka, tmp_path, app, monkeypatch

@@ -228,7 +228,6 @@ def test_messages_are_published_without_any_table(stage):
     assert "acknowledged message_not_transactional" in stage.bridge.call("acknowledge")
 
 
-@pytest.mark.extended
 def test_a_new_cursor_on_an_advanced_slot_keeps_the_messages_in_it(stage, kafka):
     stage.configure(layout="custom", message_prefix="outbox", columns=_MESSAGES)
     stage.bridge.call("init")

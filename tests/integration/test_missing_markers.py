@@ -18,7 +18,7 @@ from tests.integration.stage import rows
 from tests.services import resolve_kafka
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 _STRUCK = 3
 _SMALL = {"max.message.bytes": "20000"}

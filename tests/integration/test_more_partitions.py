@@ -69,7 +69,6 @@ class _Growing:
         assert found == {entity: list(range(1, self.head + 1)) for entity in _ENTITIES}
 
 
-@pytest.mark.extended
 def test_shards_accept_growth_one_by_one_and_a_later_projection_keeps_the_order(
     sqlite_stage, database_url, monkeypatch
 ):

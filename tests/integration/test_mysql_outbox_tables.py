@@ -4,8 +4,6 @@ import pytest
 
 from tests.integration.outbox_stage import OutboxStage
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.fixture
 def outbox(tmp_path, logged_url, kafka, app):

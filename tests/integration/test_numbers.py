@@ -20,7 +20,6 @@ def _undo(stage: Stage, times: int) -> None:
 
 
 @pytest.mark.parametrize("times", [*slow(1), 1000])
-@pytest.mark.extended
 def test_rolled_back_inserts_block_nothing(make_stage: StageFactory, times: int) -> None:
     stage = make_stage(more=LONG_SESSIONS)
     first, second = rows("a", 10), rows("a", 1, start=11)

@@ -38,7 +38,6 @@ def test_an_open_transaction_of_the_journal_delays_no_other_row(stage: Stage) ->
         _expect_others_to_pass(stage, open_transaction.commit, held)
 
 
-@pytest.mark.extended
 def test_a_prepared_transaction_delays_no_other_row(stage: Stage) -> None:
     held = rows("held", 2)
     with stage.connect(autocommit=True) as application:
@@ -52,7 +51,6 @@ def _commit_prepared(connection: Connection, name: str) -> None:
     connection.execute(f"COMMIT PREPARED '{name}'".encode())
 
 
-@pytest.mark.extended
 def test_an_open_transaction_of_another_database_delays_no_row(
     stage: Stage, postgres: PostgresServer
 ) -> None:
@@ -66,7 +64,6 @@ def test_an_open_transaction_of_another_database_delays_no_row(
         postgres.drop_database(other)
 
 
-@pytest.mark.extended
 def test_a_transaction_whose_log_is_not_flushed_yet_delays_no_row(
     private_postgres: PostgresFactory, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:

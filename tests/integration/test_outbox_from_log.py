@@ -14,7 +14,7 @@ from tests.waiting import wait_until
 @pytest.fixture(
     params=[
         "wal",
-        pytest.param("mariadb", marks=pytest.mark.extended),
+        "mariadb",
         pytest.param("mysql", marks=pytest.mark.slow),
     ]
 )
@@ -95,7 +95,6 @@ def test_start_now_lists_no_row(outbox):
     assert outbox.verified() == {"unidentified": 2, "compared": 1}
 
 
-@pytest.mark.extended
 def test_a_parked_event_whose_row_is_gone_is_replayed_from_its_dead_letter(outbox, kafka):
     # Not for the dead-letter topic, or the relay would refuse to park.
     outbox.configure({"topics": {"config": {"retention.ms": "86400000"}}})
@@ -136,7 +135,6 @@ def test_an_event_that_is_too_large_to_fetch_stops_the_relay_and_is_not_lost(out
     assert outbox.values() == {"a": [1, "x" * 5_000]}
 
 
-@pytest.mark.extended
 def test_an_oversized_row_parks_only_its_entity_and_is_replayed_from_the_table(outbox):
     large = "é" * 5_000
     outbox.write("backfill", large)
@@ -166,7 +164,6 @@ def test_an_oversized_row_parks_only_its_entity_and_is_replayed_from_the_table(o
     assert outbox.values() == {**kept, "changed": [2], "other": [1]}
 
 
-@pytest.mark.extended
 def test_after_a_lost_log_the_kept_rows_are_published_once_under_higher_numbers(outbox):
     outbox.configure()
     outbox.bridge.call("init")
@@ -200,7 +197,6 @@ def test_lost_cursors_cost_no_event_that_only_the_log_has(outbox, kafka):
     assert outbox.values() == {"a": [1, 2, 3]}
 
 
-@pytest.mark.extended
 def test_the_columns_of_the_digest_cannot_change_before_the_backfill_is_published(outbox):
     outbox.write("a", 1)
     outbox.configure()

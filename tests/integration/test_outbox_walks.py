@@ -11,7 +11,7 @@ from tests.integration.outbox_walk import Walk
 from tests.integration.poller import PolledOutbox, url_of
 from tests.tiers import slow
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 _FIRST = int(os.environ.get("FIRST") or 0)
 _WALKS = int(os.environ.get("WALKS") or 0)

@@ -22,7 +22,6 @@ _KINDS: dict[str, Callable[[Stage], Acl]] = {
 
 
 @pytest.mark.parametrize("acl_of", _KINDS.values(), ids=list(_KINDS))
-@pytest.mark.extended
 def test_the_relay_waits_while_writes_are_denied_and_then_resumes(
     acl_of: Callable[[Stage], Acl], fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:
@@ -45,7 +44,6 @@ def test_the_relay_waits_while_writes_are_denied_and_then_resumes(
     fragile_stage.judge()
 
 
-@pytest.mark.extended
 def test_a_relay_denied_its_group_stands_by_logs_why_and_rejoins(
     fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:

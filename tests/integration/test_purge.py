@@ -98,7 +98,6 @@ def test_a_relay_killed_during_a_purge_loses_and_duplicates_nothing(
     assert status["outbox"]["readers"] == [f"{stage.app}/orders"]
 
 
-@pytest.mark.extended
 def test_a_parked_event_outlives_purge_and_compaction(
     stage: ForeignStage, kafka: KafkaBroker
 ) -> None:

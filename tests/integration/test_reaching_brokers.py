@@ -15,8 +15,6 @@ from tests.integration.proxy import Api, Proxy
 from tests.integration.stage import rows
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _RESULT_FOR_BROKER = re.compile(rb"\0\0(?=(\0\0|\xff\xff)\x04\0\x011)")
 """The error code in a DescribeConfigs response, before the message and the resource "broker 1"."""
 

@@ -19,7 +19,7 @@ from tests.integration.poller import DATABASES, url_of
 from tests.services.ports import reserve_port
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.extended, pytest.mark.sampled]
+pytestmark = pytest.mark.sampled
 
 _AWKWARD = "'\"\\ %s {0} \n\t é 😀 "
 _UUID = uuid.UUID(int=2**127 + 255)

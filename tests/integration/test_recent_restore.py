@@ -27,7 +27,7 @@ def _state(file):
     [
         ("e", -1),
         pytest.param("other", -1, marks=pytest.mark.slow),
-        pytest.param("other", 0, marks=pytest.mark.extended),
+        pytest.param("other", 0),
     ],
 )
 @pytest.mark.usefixtures("_runs_end_abruptly")
@@ -57,7 +57,6 @@ def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(
     assert sum(record.value == b'"new"' for record in stage.records()) == 7
 
 
-@pytest.mark.extended
 def test_an_idle_relay_commits_a_witness_that_covers_its_last_events(sqlite_stage):
     stage = sqlite_stage
     stage.add("e", 1)
@@ -107,7 +106,6 @@ def test_purged_and_deleted_events_next_to_a_parked_one_are_not_taken_for_a_rest
 
 
 @pytest.mark.parametrize("change", ["UPDATE events SET payload = 'erased'", "DELETE FROM events"])
-@pytest.mark.extended
 @pytest.mark.usefixtures("_runs_end_abruptly")
 def test_a_change_of_purged_events_is_not_taken_for_a_restore(sqlite_stage, change):
     stage = sqlite_stage

@@ -9,8 +9,6 @@ from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _REANCHOR = ("cursors", "reanchor", "--yes")
 
 

@@ -15,8 +15,6 @@ from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.projections.shop import catch_up
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 _KEYS = [f"k{n}" for n in range(8)]
 _CRC32 = {"partitioner": "crc32"}
 _RUNNING = "poller_may_be_running"

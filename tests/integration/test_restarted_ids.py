@@ -12,8 +12,6 @@ from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.upgrade.releases import extract, run_released
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.fixture(params=DATABASES)
 def outbox(request, tmp_path, kafka, app):

@@ -20,7 +20,6 @@ _UNAVAILABLE = 4
 
 
 @pytest.mark.parametrize("kills", [3, pytest.param(10, marks=pytest.mark.slow)])
-@pytest.mark.extended
 def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
     stage: Stage, kills: int
 ) -> None:
@@ -38,7 +37,6 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_relay_killed_after_its_commit_publishes_nothing_twice(
     make_stage: Callable[..., Stage],
 ) -> None:
@@ -65,7 +63,6 @@ def test_a_relay_killed_after_its_commit_publishes_nothing_twice(
 
 
 @pytest.mark.parametrize("stops", [3, pytest.param(20, marks=pytest.mark.slow)])
-@pytest.mark.extended
 def test_a_relay_shuts_down_cleanly_at_any_moment(stage: Stage, stops: int) -> None:
     stage.append([e for n in range(_BACKLOG // 50) for e in rows(f"e-{n}", 50)])
     rng = random.Random(stops)

@@ -17,7 +17,6 @@ from tests.services.mysql import READABLE_LOG
 
 _WAL = pytest.param("wal", marks=pytest.mark.slow)
 _BINLOG = pytest.param("binlog", marks=pytest.mark.slow)
-_QUICK_WAL = pytest.param("wal", marks=pytest.mark.extended)
 _OTHER_WRITES = "CREATE TABLE other AS SELECT generate_series(1, {})"
 
 
@@ -81,7 +80,7 @@ def _one_witness(monkeypatch, _runs_end_abruptly):
     )
 
 
-@pytest.mark.parametrize("outbox", [_QUICK_WAL, _BINLOG], indirect=True)
+@pytest.mark.parametrize("outbox", ["wal", _BINLOG], indirect=True)
 @pytest.mark.usefixtures("_one_witness")
 def test_other_events_before_the_cursor_stop_the_relay(outbox):
     outbox.start()
@@ -97,7 +96,7 @@ def test_other_events_before_the_cursor_stop_the_relay(outbox):
     assert outbox.values() == {"a": [*range(60)]}
 
 
-@pytest.mark.parametrize("outbox", [_QUICK_WAL, _BINLOG], indirect=True)
+@pytest.mark.parametrize("outbox", ["wal", _BINLOG], indirect=True)
 def test_the_restore_of_an_idle_journal_stops_the_relay(outbox):
     def write_elsewhere(transactions):
         for _ in range(transactions):
@@ -125,7 +124,7 @@ def test_the_restore_of_an_idle_journal_stops_the_relay(outbox):
     assert outbox.values() == {"a": [1, 2]}
 
 
-@pytest.mark.parametrize("outbox", [_QUICK_WAL, _BINLOG], indirect=True)
+@pytest.mark.parametrize("outbox", ["wal", _BINLOG], indirect=True)
 def test_a_re_anchor_numbers_above_the_lost_events(outbox):
     outbox.write("a", 1)
     outbox.start()

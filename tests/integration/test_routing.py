@@ -1,6 +1,5 @@
 """A relay refuses a configuration or a topic under which events would move or be lost."""
 
-import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from tests.waiting import wait_until
@@ -20,7 +19,6 @@ def _set_policy(stage, topic, policy):
     wait_until(applied, 30, "the broker has the setting")
 
 
-@pytest.mark.extended
 def test_renamed_topics_stop_the_relay_until_the_change_is_accepted(sqlite_stage):
     stage = sqlite_stage
     stage.add("e", 1)

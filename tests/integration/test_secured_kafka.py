@@ -213,7 +213,6 @@ def connections(kafka, folder):
         pytest.param("MSK IAM", "none", marks=pytest.mark.slow),
     ],
 )
-@pytest.mark.extended
 def test_what_works_for_the_relay_works_for_projections(
     secured_kafka, tmp_path, app, connection, codec
 ):
@@ -226,7 +225,6 @@ def test_what_works_for_the_relay_works_for_projections(
     assert shop.projected() == list(range(1, 21))
 
 
-@pytest.mark.extended
 def test_an_expired_session_costs_the_bulk_publisher_no_producer(secured_kafka, tmp_path, app):
     _, login = connections(secured_kafka, tmp_path)["SCRAM without TLS"]
     settings, cursors = KafkaSettings(secured_kafka.address("REAUTH"), login), f"{app}--cursors"
@@ -271,7 +269,6 @@ def test_both_clients_connect(secured_kafka, tmp_path, connection):
     assert errors_of_both_clients(servers, properties) == [None, None]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("connection", "code", "words"),
     [
@@ -431,7 +428,6 @@ def without(acls, name, operation):
     ]
 
 
-@pytest.mark.extended
 def test_the_printed_acls_are_enough_for_each_role(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app, "relay")
     with Relay(shop.bridge) as relay:
@@ -480,7 +476,6 @@ def test_the_printed_acls_are_enough_to_reshard_and_reanchor(secured_kafka, tmp_
     assert [topic.partitions for topic in topics.values()] == [2]
 
 
-@pytest.mark.extended
 def test_check_finds_each_missing_acl(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app)
     assert shop.checks() == (0, [])

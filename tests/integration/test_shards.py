@@ -65,7 +65,6 @@ def test_two_relays_share_two_shards_and_one_takes_both(make_stage: StageFactory
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_third_relay_of_two_shards_stands_by(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 2)
     with stage.relay("first"), stage.relay("second"), stage.relay("third"):
@@ -75,7 +74,6 @@ def test_a_third_relay_of_two_shards_stands_by(make_stage: StageFactory) -> None
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_shard_that_is_stuck_stops_no_other(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 2, on_poison="stop")
     stage.append(_backlog("a", 5))
@@ -113,7 +111,6 @@ def _shard(event: Event) -> int:
     return Shard.of(event.id.persistence_id, 2)
 
 
-@pytest.mark.extended
 def test_a_different_shard_count_in_the_configuration_is_refused(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 2)
     stage.append(_backlog("a", 2))
@@ -124,7 +121,6 @@ def test_a_different_shard_count_in_the_configuration_is_refused(make_stage: Sta
         assert "bridge cursors reshard --shards 1" in relay.printed()
 
 
-@pytest.mark.extended
 def test_resharding_is_refused_while_a_relay_ignores_the_pause(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 1)
     stage.append(_backlog("a", 1))
@@ -147,7 +143,6 @@ def test_resharding_is_refused_while_a_relay_ignores_the_pause(make_stage: Stage
     [(2, 4, 2), *(pytest.param(more, marks=pytest.mark.slow) for more in ((1, 2, 4), (4, 1)))],
     ids=str,
 )
-@pytest.mark.extended
 def test_resharding_loses_and_duplicates_nothing(
     make_stage: StageFactory, numbers: tuple[int, ...]
 ) -> None:

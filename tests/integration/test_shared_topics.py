@@ -5,14 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import cycle
 
-import pytest
 from confluent_kafka import Producer
 
 from tests.hostile.relays import Relay
 from tests.ops.cut_over.outbox import PARTITIONS, Outbox
 from tests.waiting import wait_until
-
-pytestmark = pytest.mark.extended
 
 
 @contextmanager

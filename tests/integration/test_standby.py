@@ -121,7 +121,6 @@ def test_a_standby_is_refused_and_identified_as_one(
     assert stage.reader.log_length(stage.topic(), 1) == 0
 
 
-@pytest.mark.extended
 def test_a_promoted_standby_is_accepted_only_on_proof(
     primary: PostgresServer, stages: Stages
 ) -> None:
@@ -233,7 +232,7 @@ def _after_a_relay(stage: Stage) -> None:
         pytest.param(
             _before_the_first_relay, 0, id="before-the-first-relay", marks=pytest.mark.slow
         ),
-        pytest.param(_after_a_relay, 1, id="after-a-relay", marks=pytest.mark.extended),
+        pytest.param(_after_a_relay, 1, id="after-a-relay"),
     ],
 )
 def test_the_witness_detects_a_restored_database_that_has_new_writes(

@@ -69,7 +69,6 @@ def test_the_second_relay_takes_over_when_the_first_is_killed(stage: Stage) -> N
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_frozen_relay_comes_back_stands_by_and_takes_over_again(stage: Stage) -> None:
     _write_backlog(stage)
     with stage.relay("first") as first:
@@ -158,7 +157,6 @@ def test_a_relay_that_was_frozen_longer_than_every_time_out_does_no_harm(stage: 
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_relay_until_caught_up_does_not_disturb_one_that_runs(stage: Stage) -> None:
     with stage.relay() as relay:
         _wait_for_words(relay, "attached")
@@ -179,7 +177,6 @@ def test_a_relay_that_is_alone_again_after_a_crash_resumes(stage: Stage) -> None
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-@pytest.mark.extended
 def test_a_standby_exits_at_once_when_stopped(stage: Stage, number: int) -> None:
     with stage.relay("first") as first:
         _wait_for_words(first, "leads")

@@ -4,8 +4,6 @@ import pytest
 
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 
-pytestmark = pytest.mark.extended
-
 _ROW = "(id, topic, message_key, body) VALUES (1000, '{}', 'bypassed', '{{\"n\": 0}}')"
 
 

@@ -4,8 +4,6 @@ import pytest
 
 from tests.integration.outbox_stage import OutboxStage
 
-pytestmark = pytest.mark.extended
-
 _TABLES = ("ALTER TABLE outbox RENAME TO aside", "ALTER TABLE other RENAME TO outbox")
 _TABLES_BACK = ("ALTER TABLE outbox RENAME TO other", "ALTER TABLE aside RENAME TO outbox")
 _SCHEMAS = ("ALTER SCHEMA public RENAME TO aside", "ALTER SCHEMA spare RENAME TO public")

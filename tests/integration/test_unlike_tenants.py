@@ -9,8 +9,6 @@ from sqlalchemy import make_url
 
 from tests.integration.outbox_stage import OutboxStage
 
-pytestmark = pytest.mark.extended
-
 _USUAL = {
     "id": "bigint",
     "aggregatetype": "varchar(50)",

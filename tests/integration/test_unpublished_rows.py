@@ -7,8 +7,6 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.integration.poller import PolledOutbox, url_of
 
-pytestmark = pytest.mark.extended
-
 every_source = pytest.mark.parametrize(
     ("product", "log"), list(itertools.product(["postgresql", "mariadb"], [True, False]))
 )

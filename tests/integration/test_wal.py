@@ -45,7 +45,6 @@ def _drop_slot(stage: Stage) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.extended
 def test_a_lost_slot_costs_nothing(log_stage: LogStage) -> None:
     stage = log_stage(shards=2)
     _append(stage, 1, 3)

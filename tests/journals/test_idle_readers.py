@@ -82,7 +82,7 @@ _WAL, _BINLOG = ("database_url", "wal"), ("mariadb", "binlog")
 _SNAPSHOT = ("database_url", "snapshot")
 _TABLES = _on(_SNAPSHOT, ("pooled_url", "snapshot"), ("mariadb", "gaps"))
 
-pytestmark = [pytest.mark.servers, pytest.mark.extended]
+pytestmark = pytest.mark.servers
 
 
 @_on(_WAL, _BINLOG, ("tls", "binlog"))

@@ -75,8 +75,7 @@ def _cases():
             names = [one for one in operations if "partition" in kind or "partition" not in one]
             yield pytest.param(product, journal, names, id=case, marks=pytest.mark.slow)
             if sample := _SAMPLES.get(case):
-                mark = pytest.mark.extended
-                yield pytest.param(product, journal, sample, id=f"{case}-sample", marks=mark)
+                yield pytest.param(product, journal, sample, id=f"{case}-sample")
 
 
 @pytest.fixture

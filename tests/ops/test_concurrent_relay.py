@@ -33,7 +33,6 @@ def test_the_first_records_are_no_sign_of_a_lost_cursor(
     assert shop.status()["cursor"]["rows"] == 1
 
 
-@pytest.mark.extended
 def test_new_witnesses_are_no_sign_of_a_restore(
     shop: Shop, command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -8,7 +8,6 @@ from bridge.writer import Event, append
 from tests.ops.shop import Shop
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(600)
 def test_a_rollback_leaves_an_id_that_is_awaited_until_an_operator_forgets_it(
     bare_shop: Shop,

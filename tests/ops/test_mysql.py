@@ -11,7 +11,6 @@ from tests.services.mysql import database_of
 _SUBJECTS = {"bridge": BRIDGE, "actor-ts": ACTOR_TS}
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("layout", ["actor-ts", pytest.param("bridge", marks=pytest.mark.slow)])
 def test_every_command_works_on_a_journal_that_is_read_from_the_binary_log(
@@ -56,7 +55,6 @@ def test_every_command_works_on_a_journal_that_is_read_from_the_binary_log(
 
 
 @pytest.mark.parametrize("layout", _SUBJECTS)
-@pytest.mark.extended
 def test_a_late_commit_is_published_by_a_relay_that_has_passed_its_id(
     bare_shop: Shop, mysql_url: str, layout: str
 ) -> None:
@@ -90,7 +88,6 @@ def test_a_late_commit_is_published_by_a_relay_that_has_passed_its_id(
     assert bare_shop.differences() == {}
 
 
-@pytest.mark.extended
 def test_start_now_skips_existing_rows(bare_shop: Shop, mysql_url: str) -> None:
     journal = MysqlSubject(mysql_url, ACTOR_TS)
     journal.commit(("old", 1))
@@ -120,7 +117,6 @@ def test_a_missing_privilege_to_list_transactions_is_reported(
         mysql.run("DROP USER %s", user)
 
 
-@pytest.mark.extended
 def test_events_whose_copies_were_purged_are_still_explained(
     bare_shop: Shop, mysql_url: str
 ) -> None:

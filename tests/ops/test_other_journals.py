@@ -53,7 +53,6 @@ def test_sqlite(bare_shop: Shop, file: Path, layout: str) -> None:
 @pytest.mark.parametrize(
     "how", [{"install": "outbox"}, {"install": "columns"}, {"ordering": "wal"}], ids=str
 )
-@pytest.mark.extended
 def test_a_schema_named_like_a_parameter(bare_shop: Shop, how: dict[str, str]) -> None:
     bare_shop.execute(
         'CREATE SCHEMA "100%s"',

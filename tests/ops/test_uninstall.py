@@ -49,7 +49,6 @@ def _refusal(shop: Shop) -> str:
         ("sqlite", {}, "trigger bridge_outbox_copy"),
     ],
 )
-@pytest.mark.extended
 def test_it_waits_until_the_only_copies_are_published(
     request: pytest.FixtureRequest,
     tmp_path: Path,

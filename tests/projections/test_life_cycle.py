@@ -206,7 +206,6 @@ def test_projections_share_a_store(shop, model):
     assert model.applied() == numbers("anna", 1, 2)
 
 
-@pytest.mark.extended
 def test_a_backlog_does_not_starve_another_partition(kafka, app, tmp_path, model):
     shop = Shop(kafka.bootstrap_servers, app, tmp_path, partitions=2)
     names = (f"e{number}" for number in itertools.count())

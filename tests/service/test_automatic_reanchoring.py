@@ -61,7 +61,6 @@ def _lost_events(bridge):
     return bridge.end_of_call("status", "--json").json["journals"][0]["lost_events"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("shards", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_one_relay_reanchors_reports_the_loss_and_all_go_on(diverged, postgres, shards):
     stage, copy = diverged
@@ -113,7 +112,6 @@ def test_a_standby_whose_url_names_an_old_copy_never_reanchors(diverged):
 @pytest.mark.parametrize(
     "events", [pytest.param(0, marks=pytest.mark.slow), 2], ids=["empty", "unrelated"]
 )
-@pytest.mark.extended
 def test_a_lone_relay_does_not_reanchor_onto_another_database(make_stage, postgres, events):
     stage = make_stage(_RELAY)
     stage.append(rows("a", 2))

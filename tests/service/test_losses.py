@@ -29,7 +29,6 @@ def _reported(outbox):
     return sorted(losses)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("product", "log"),
     [("postgresql", True), pytest.param("mariadb", False, marks=pytest.mark.slow)],

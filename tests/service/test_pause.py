@@ -91,7 +91,6 @@ def test_a_running_relay_goes_on_after_added_partitions_are_accepted(make_stage)
     stage.judge_payloads(late=0)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("command", "key", "value"),
     [
@@ -116,7 +115,6 @@ def test_the_old_relay_does_not_undo_an_accepted_change(make_stage, command, key
     assert sorted(numbers) == [1, 2, 3, 4]
 
 
-@pytest.mark.extended
 def test_a_command_leaves_the_operators_pause_and_one_automatic_pause_wins(make_stage):
     stage = make_stage()
     stage.append(rows("a", 2))
@@ -133,7 +131,6 @@ def test_a_command_leaves_the_operators_pause_and_one_automatic_pause_wins(make_
     assert [one.reason for one in pause_store(config, "orders").read()] == ["mine"]
 
 
-@pytest.mark.extended
 def test_relays_go_on_and_say_so_when_a_commands_pause_expires(make_stage):
     stage = make_stage()
     store = pause_store(load_config(stage.bridge.config, {}), "orders")
@@ -168,7 +165,6 @@ def test_a_killed_command_does_not_leave_the_relays_paused(make_stage):
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_frozen_relay_cannot_publish_after_pause_has_returned(make_stage):
     stage = make_stage(_SHORT_SESSION)
     stage.append(rows("a", 2))

@@ -71,7 +71,6 @@ hanging = Projection("hanging", ["{tag}"], {handler}, MemoryStore(), timeout_s=1
 """
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("handler", [*slow("waits"), "blocks"])
 def test_a_hung_handler_is_not_ready(handler, make_stage, tmp_path, monkeypatch):
     stage = make_stage()

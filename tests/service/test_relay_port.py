@@ -107,7 +107,6 @@ def test_standby_with_a_wrong_schema_is_not_ready(make_stage, database_url):
             assert not any(line["ready"] for line in second.lines("state_changed"))
 
 
-@pytest.mark.extended
 def test_a_relay_whose_log_is_silent_is_not_ready_and_recovers(make_stage, postgres):
     stage = make_stage(ordering="wal")
     with Forwarder(postgres.host, postgres.port) as way:
@@ -164,7 +163,6 @@ def test_bypassed_rows_are_counted(make_stage, database_url):
 
 
 @pytest.mark.timeout(400)
-@pytest.mark.extended
 def test_readiness_follows_the_database_and_the_broker_and_liveness_does_not(
     private_postgres, private_kafka, tmp_path, app
 ):

@@ -12,7 +12,6 @@ from tests.integration.stage import rows
 from tests.service.port import served
 
 
-@pytest.mark.extended
 def test_relays_that_could_not_take_over_stay_unready_and_out_of_the_group(make_stage, postgres):
     stage = make_stage({"shards": 2}, partitions=2)
     changes = {
@@ -38,7 +37,6 @@ def test_relays_that_could_not_take_over_stay_unready_and_out_of_the_group(make_
     stage.judge()
 
 
-@pytest.mark.extended
 def test_a_standby_leaves_when_its_database_stops_matching(make_stage, postgres, tmp_path):
     stage, url_file = make_stage(), tmp_path / "url"
     other = postgres.create_database()
@@ -58,7 +56,6 @@ def test_a_standby_leaves_when_its_database_stops_matching(make_stage, postgres,
             standby.wait_for_state("standby")
 
 
-@pytest.mark.extended
 def test_a_standby_is_not_ready_beside_cursors_of_a_newer_version(make_stage):
     stage = make_stage()
     with served(stage.bridge, "leader") as leader:

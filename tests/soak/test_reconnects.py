@@ -15,7 +15,7 @@ from tests.waiting import wait_until
 pytestmark = pytest.mark.timeout(1_800)
 
 _LIMIT_S = 120
-_SLOW, _EXTENDED = pytest.mark.slow, pytest.mark.extended
+_SLOW = pytest.mark.slow
 _LONG, _SHORT = 500, 24
 
 
@@ -66,7 +66,7 @@ def test_to_postgres(target, postgres, database_url, kafka, app, tmp_path):
     [
         pytest.param(MYSQL_BRIDGE, _LONG, marks=_SLOW, id="gaps-long"),
         pytest.param(MYSQL_BRIDGE_BINLOG, _LONG, marks=_SLOW, id="binlog-long"),
-        pytest.param(MYSQL_BRIDGE_BINLOG, _SHORT, marks=_EXTENDED, id="binlog-short"),
+        pytest.param(MYSQL_BRIDGE_BINLOG, _SHORT, id="binlog-short"),
     ],
 )
 def test_to_mysql(target, times, logging_mysql, logged_url, kafka, app, tmp_path):

@@ -11,7 +11,6 @@ from tests.soak.running import Soak
 from tests.soak.usage import SLACK, Usage, growth
 
 
-@pytest.mark.extended
 @pytest.mark.timeout(420)
 def test_a_short_run_loses_nothing_and_stays_level(private_postgres, kafka, app, tmp_path):
     server, chart = private_postgres(), tmp_path / "soak.svg"

@@ -93,7 +93,7 @@ def test_a_placed_column_is_still_published(tmp_path):
 @pytest.mark.parametrize(
     ("fixture", "reading", "record_format"),
     [
-        pytest.param("database_url", {}, "debezium", marks=pytest.mark.extended),
+        pytest.param("database_url", {}, "debezium"),
         pytest.param("database_url", {"ordering": "wal"}, "raw", marks=pytest.mark.slow),
         pytest.param(
             "logged_mariadb_url", {"ordering": "binlog"}, "debezium", marks=pytest.mark.slow

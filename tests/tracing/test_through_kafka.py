@@ -2,15 +2,12 @@
 
 import asyncio
 
-import pytest
-
 from bridge.config import load_config
 from bridge.projections import MemoryStore, Projection
 from bridge.writer import Event, append
 from tests.ops.shop import Shop
 
 
-@pytest.mark.extended
 def test_request_and_handler_are_in_one_trace(spans, tmp_path, app, database_url, kafka, capsys):
     shop = Shop(tmp_path, app, database_url, kafka.bootstrap_servers, capsys)
     shop.configure()

@@ -9,8 +9,6 @@ from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
 from tests.upgrade.releases import run_released
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("released", ["0.4.0"], indirect=True)

@@ -62,9 +62,9 @@ _WITH_DEAD_LETTERS = list(product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0
 """Version 0.1.0 has neither dead letters nor read models in MariaDB."""
 
 
-def _cases(extended, others):
+def _cases(in_ci, others):
     """Run a test for pairs of a database and a release, of which `others` are slow."""
-    marks = dict.fromkeys(others, pytest.mark.slow) | dict.fromkeys(extended, pytest.mark.extended)
+    marks = dict.fromkeys(others, pytest.mark.slow) | dict.fromkeys(in_ci, ())
     cases = [pytest.param(*case, marks=mark) for case, mark in marks.items()]
     return pytest.mark.parametrize(("kind", "released"), cases, indirect=["released"])
 
@@ -102,7 +102,7 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
 
 
 @_cases(
-    extended=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "0.4.0")],
+    in_ci=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "0.4.0")],
     others=[("sqlite", "0.1.0"), *_WITH_DEAD_LETTERS],
 )
 def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, tmp_path, request):
@@ -125,7 +125,7 @@ def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, t
     assert model.applied() == list(range(1, 31))
 
 
-@_cases(extended=[("mariadb", "0.2.0"), ("psycopg", "0.4.0")], others=_WITH_DEAD_LETTERS)
+@_cases(in_ci=[("mariadb", "0.2.0"), ("psycopg", "0.4.0")], others=_WITH_DEAD_LETTERS)
 def test_released_dead_letters_hold_their_entity_and_are_retried(
     kind, released, kafka, app, tmp_path, request
 ):
@@ -148,7 +148,7 @@ def test_released_dead_letters_hold_their_entity_and_are_retried(
     assert model.run("SELECT n FROM applied") == list(range(1, 10))
 
 
-@_cases(extended=[("psycopg", "0.3.0")], others=_WITH_DEAD_LETTERS)
+@_cases(in_ci=[("psycopg", "0.3.0")], others=_WITH_DEAD_LETTERS)
 def test_a_reset_knows_what_the_released_code_has_applied(
     kind, released, kafka, app, tmp_path, request
 ):

@@ -38,9 +38,9 @@ def neon_url(database_url):
 @pytest.mark.parametrize(
     ("database", "journal"),
     [
-        pytest.param("database_url", {}, marks=pytest.mark.extended),
+        pytest.param("database_url", {}),
         pytest.param("database_url", {"ordering": "wal"}, marks=pytest.mark.slow),
-        pytest.param("neon_url", {}, marks=pytest.mark.extended),
+        pytest.param("neon_url", {}),
         pytest.param("mariadb_url", {}, marks=pytest.mark.slow),
         pytest.param("mariadb_url", {"ordering": "binlog"}, marks=pytest.mark.slow),
     ],
@@ -105,7 +105,7 @@ def test_an_earlier_release_takes_over_and_hands_back(
     "database",
     [
         pytest.param("database_url", marks=pytest.mark.slow),
-        pytest.param("mariadb_url", marks=pytest.mark.extended),
+        "mariadb_url",
     ],
 )
 def test_0_3_0_ignores_the_receipts_of_the_clean_up(

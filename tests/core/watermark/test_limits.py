@@ -44,7 +44,6 @@ def test_entities_beyond_the_pending_hole_limit_get_their_turn() -> None:
 
 
 @pytest.mark.parametrize("share", [0.05, 0.2, 0.5])
-@pytest.mark.extended
 def test_sweeps_that_follow_each_other_keep_to_their_share_of_the_time(share: float) -> None:
     world = UnorderedWorld(has_index=False, settings=replace(SETTINGS, sweep_share=share))
     for number in range(10):
@@ -78,7 +77,6 @@ def test_it_is_not_caught_up_while_events_wait_for_deleted_ones(waited_for, monk
     assert sorted(key for key, _ in world.published) == [(p, n) for p in "abcde" for n in (4, 5)]
 
 
-@pytest.mark.extended
 def test_a_blocked_entity_is_reported_when_all_others_are_caught_up() -> None:
     world = UnorderedWorld()
     for _ in range(MAX_HOLES + 1):

@@ -117,7 +117,6 @@ def test_listed_rows_are_not_skipped_under_other_columns(outbox):
     assert _values(Reading(outbox).poll()) == [1, 2, 3, 4, 5]
 
 
-@pytest.mark.extended
 def test_listed_rows_that_are_deleted_before_the_backfill_are_counted(outbox):
     outbox.installer().install(None)
     outbox.run("DELETE FROM outbox WHERE n IN (1, 5)")

@@ -75,7 +75,6 @@ def test_temporary_tables_are_required_only_before_the_first_run(foreign, users)
     assert [one.severity for one in found if "TEMPORARY" in one.what] == ["warning"]
 
 
-@pytest.mark.extended
 def test_a_server_with_innodb_read_only_is_no_primary(private_mysql) -> None:
     server = private_mysql()
     with closing(MysqlSubject(server.create_database(), BRIDGE)) as subject:

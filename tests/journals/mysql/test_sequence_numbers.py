@@ -92,7 +92,6 @@ def rarely_flushing(shared_mysql: Callable[..., MysqlServer], mysql_product: str
     return shared_mysql(mysql_product, **settings)
 
 
-@pytest.mark.extended
 def test_delivered_rows_survive_a_crash_of_a_server_that_does_not_flush_commits(
     rarely_flushing: MysqlServer,
 ) -> None:

@@ -387,7 +387,6 @@ def test_numbers_continue_after_an_upgrade_of_an_empty_outbox(outbox_table: _Out
     assert outbox_table.relayed(reading) == [(3, 3)]
 
 
-@pytest.mark.extended
 def test_a_trigger_of_format_3_is_replaced_by_one_that_notes_repeated_rows(
     outbox_table: _OutboxTable,
 ) -> None:

@@ -70,7 +70,6 @@ def test_every_row_is_published_once_over_several_runs(
 @pytest.mark.parametrize(
     "table", [pytest.param(BRIDGE, marks=pytest.mark.slow), ACTOR_TS], ids=["bridge", "actor-ts"]
 )
-@pytest.mark.extended
 def test_relaying_resumes_from_a_restored_file_with_new_writes(
     kafka: KafkaBroker, app: str, tmp_path: Path, table: SqliteTable
 ) -> None:
@@ -113,7 +112,6 @@ def test_a_parked_event_is_released_once_its_copy_is_corrected(
 
 
 @pytest.mark.parametrize("paused", [False, True], ids=["missed", "paused"])
-@pytest.mark.extended
 def test_the_advice_after_a_lost_trigger_publishes_every_event_once(
     kafka: KafkaBroker, app: str, tmp_path: Path, paused: bool
 ) -> None:

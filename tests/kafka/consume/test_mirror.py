@@ -4,8 +4,6 @@ import asyncio
 from contextlib import AsyncExitStack
 from itertools import count
 
-import pytest
-
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from tests.projections.shop import Shop, numbers, soon
@@ -24,7 +22,6 @@ class Member:
         self.assignments += 1
 
 
-@pytest.mark.extended
 def test_a_member_whose_offsets_move_joins_once_for_a_newcomer(kafka, app, tmp_path, caplog):
     shop = Shop(kafka.bootstrap_servers, app, tmp_path, partitions=3)
     shop.publish(numbers("anna", 1, 1))

@@ -17,7 +17,6 @@ _BATCH_BYTES = 1_048_588
 
 @pytest.mark.timeout(150)
 @pytest.mark.parametrize("kind", [BulkPublisher, KafkaPublisher])
-@pytest.mark.extended
 def test_a_broker_lost_in_a_transaction_neither_blocks_the_commit_nor_the_end(
     private_kafka: KafkaFactory, app: str, monkeypatch: pytest.MonkeyPatch, kind
 ) -> None:

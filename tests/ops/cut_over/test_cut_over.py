@@ -55,7 +55,6 @@ def test_from_the_wal(tmp_path, database_url, kafka, app, keeps_rows):
     _assert_only_pending_events_are_published(outbox)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("keeps_rows", [False, True])
 def test_from_the_binary_log(tmp_path, logged_url, kafka, app, keeps_rows):
     outbox = Outbox(tmp_path, logged_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
@@ -81,7 +80,6 @@ def _assert_only_pending_events_are_published(outbox):
     assert (report["expired"], report["coverage"]["complete"]) == (0, False)
 
 
-@pytest.mark.extended
 def test_other_commands_name_it_and_a_dry_run_changes_nothing(deleting):
     expected = _killed_with_one_partition_behind(deleting)
     for command in (["relay", "--until-caught-up"], ["cursors", "reanchor", "--yes"], ["verify"]):
@@ -142,10 +140,10 @@ _NUMBERED = {"columns": {"sequence_nr": "n"}}
     [
         pytest.param(*case, marks=marks)
         for *case, marks in (
-            ("database_url", None, "snapshot", {}, "unidentified", pytest.mark.extended),
+            ("database_url", None, "snapshot", {}, "unidentified", ()),
             ("database_url", None, "snapshot", _NUMBERED, "before_cut_over", pytest.mark.slow),
             ("database_url", None, "wal", {}, "before_start", pytest.mark.slow),
-            ("mysql_url", "mariadb", "gaps", {}, "before_cut_over", pytest.mark.extended),
+            ("mysql_url", "mariadb", "gaps", {}, "before_cut_over", ()),
             ("mysql_url", "mysql", "gaps", {}, "before_cut_over", pytest.mark.slow),
             ("logged_url", "mariadb", "binlog", {}, "before_start", pytest.mark.slow),
             ("logged_url", "mysql", "binlog", {}, "before_start", pytest.mark.slow),
@@ -215,7 +213,6 @@ def test_a_transaction_that_commits_after_later_ones_is_not_lost(deleting):
     deleting.bridge.verify()
 
 
-@pytest.mark.extended
 def test_a_running_connector_is_detected_before_during_and_after(deleting, monkeypatch):
     deleting.bridge.call("init")
     events = deleting.write(_BOTH * 3)
@@ -355,7 +352,6 @@ def _missing(outbox):
     return [(one["persistence_id"], one["detail"]) for one in found["examples"].get("missing", ())]
 
 
-@pytest.mark.extended
 def test_verify_still_fails_afterwards_with_json_keys_and_tombstones(keeping, monkeypatch):
     records = {"format": "debezium", "debezium": {"key_converter": "json", "tombstones": True}}
     keeping.configure(records=records)

@@ -46,7 +46,6 @@ def test_the_connectors_records_stop_a_projection_until_the_cut_over(deleting):
     assert [entry["event"] for entry in logs].count("connector_records_skipped") == 2
 
 
-@pytest.mark.extended
 def test_a_relay_that_has_not_written_to_the_topic_is_not_enough(deleting, monkeypatch):
     events = deleting.write("adada")
     deleting.bridge.call("init")

@@ -178,7 +178,6 @@ def test_sqlite(tmp_path, kafka, app):
     assert stage.values() == {"o-1": [1]}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("url", ["postgresql"], indirect=True)
 def test_tenants_with_equal_ids_stay_apart_and_their_archives_stay_out(stage):
     for tenant in ("a", "b"):
@@ -196,7 +195,6 @@ def test_tenants_with_equal_ids_stay_apart_and_their_archives_stay_out(stage):
     assert [dict(one.headers)["$schema"] for one in stage.records()] == [b"t_a", b"t_b"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("url", ["postgresql"], indirect=True)
 def test_a_row_that_its_mark_moves_to_another_partition_is_one_event(stage):
     stage.sql(
@@ -213,7 +211,6 @@ def test_a_row_that_its_mark_moves_to_another_partition_is_one_event(stage):
     assert stage.values() == {"o-1": [1, 2]}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("url", ["postgresql"], indirect=True)
 def test_a_second_trial_starts_afresh_under_another_app(stage):
     stage.sql(_TABLE, _INSERT.format(1))
@@ -228,7 +225,6 @@ def test_a_second_trial_starts_afresh_under_another_app(stage):
     assert OutboxStage(config.parent, stage.url, stage.servers, app).values() == {"Placed": [1, 2]}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("url", ["postgresql"], indirect=True)
 def test_a_sent_status_is_found_beyond_the_sampled_rows(stage):
     stage.sql(
@@ -239,7 +235,6 @@ def test_a_sent_status_is_found_beyond_the_sampled_rows(stage):
     assert "sent: {status: SENT}" in discover(stage).out
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("trigger", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_binary_key_is_published_as_text_or_else_as_hex(stage, trigger):
     kind = "bytea" if stage.is_postgres else "blob"

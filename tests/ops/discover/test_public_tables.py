@@ -13,8 +13,6 @@ from bridge.ops.discover.run import discover_config
 from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
 
-pytestmark = pytest.mark.extended
-
 TABLES = tomllib.loads(Path(__file__).with_name("public_tables.toml").read_text())
 PAYLOAD = '{"n": 1}'
 _LITERALS = {"@p": PAYLOAD} | {f"@{n}": f"00000000-0000-4000-8000-00000000000{n}" for n in (1, 2)}

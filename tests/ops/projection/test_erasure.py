@@ -60,7 +60,6 @@ def _roll_segments(shop: Shop, topic: str) -> Callable[[], bool]:
     return Path(folder, f"{topic}-0", f"{0:020}.log").exists
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_nothing_is_left_of_a_name_and_verify_agrees(
     private_kafka: KafkaFactory,

@@ -70,7 +70,6 @@ def _assert_replays(rebuilt: list[Event], from_topics: list[Event]) -> None:
     assert _without_offsets(rebuilt) == _without_offsets(marked)
 
 
-@pytest.mark.extended
 def test_each_event_is_applied_once_wherever_it_is_at_the_cut(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -322,7 +321,6 @@ def test_other_orderings_in_postgresql(site: Site, ordering: str) -> None:
     _rebuilds(site, site.write, layout="bridge", ordering=ordering)
 
 
-@pytest.mark.extended
 def test_a_rebuild_goes_on_if_the_slot_passes_its_cursor(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:

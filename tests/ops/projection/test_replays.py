@@ -60,7 +60,6 @@ def test_running_workers_send_no_mail_twice(site: Site) -> None:
     box.expect("a1 a2 b1 c1 d1 e1", "a1 b1 c1 d1")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("kind", "are_deleted"),
     [
@@ -104,7 +103,6 @@ def test_rebuilds_from_the_journal_send_each_mail_once(
     box.expect("a1 a2 a3 b1 b2 c1 c2 d1", "a1 a2 a3 b1 b2 c1 c2 d1")
 
 
-@pytest.mark.extended
 def test_the_journals_events_of_expired_entities_are_replays(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -74,7 +74,7 @@ def test_a_time_range_needs_a_time_column(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("record_format", "publisher"),
     [
-        pytest.param("raw", "bulk", marks=pytest.mark.extended),
+        pytest.param("raw", "bulk"),
         pytest.param("json", "librdkafka", marks=pytest.mark.slow),
         pytest.param("avro", "bulk", marks=pytest.mark.slow),
     ],
@@ -104,7 +104,6 @@ def test_the_records_equal_the_originals(shop, record_format, publisher):
     assert_equals_originals(shop, "red", 601)
 
 
-@pytest.mark.extended
 def test_times_keys_and_tags_select_and_no_later_replay_breaks_the_order(shop):
     for number in (1, 2, 3):
         _write(shop, ("a", number), ("b", number, ["blue"]), at_ms=_NOON_MS + number - 2)
@@ -124,7 +123,6 @@ def test_a_bar_shows_the_progress(shop, monkeypatch):
     assert re.search(r"sending: +67%\|#+.*\| 20/30", shown), shown
 
 
-@pytest.mark.extended
 def test_a_second_run_fences_an_open_transaction_and_sends_the_rest(shop, monkeypatch):
     shop.publish(30)
     shop.configure(relay={"batch_max_records": 10})

@@ -37,7 +37,6 @@ def _expect_named(shop: Shop, words: str) -> None:
         pytest.param("sqlite", marks=pytest.mark.slow),
     ],
 )
-@pytest.mark.extended
 def test_events_below_the_cursor_are_not_lost(
     bare_shop: Shop, tmp_path: Path, database: str, request: pytest.FixtureRequest
 ) -> None:

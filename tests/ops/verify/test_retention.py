@@ -103,7 +103,6 @@ def _reanchor(shop, *flags):
     return code, "".join(shop.capsys.readouterr())
 
 
-@pytest.mark.extended
 def test_reanchor_publishes_what_is_certainly_missing_and_asks_about_the_rest(trimmed):
     trimmed.append("a", 4, 4)
     trimmed.sql("INSERT INTO events VALUES ('c', 1, '{}', 'red', %s)", [_soon_ms()])

@@ -15,7 +15,6 @@ PEAK_KIB = 200 * 1024
 
 
 @pytest.mark.parametrize("ordering", ["snapshot", pytest.param("gaps", marks=pytest.mark.slow)])
-@pytest.mark.extended
 def test_a_running_relay_and_writers_give_no_false_alarm(shop: Shop, ordering: str) -> None:
     shop.configure({"ordering": ordering})
     shop.init()

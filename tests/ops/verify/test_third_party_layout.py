@@ -26,7 +26,6 @@ def test_backfill_and_new_rows_agree(foreign_shop: Shop, install: str) -> None:
 
 
 @INSTALLS
-@pytest.mark.extended
 def test_the_backfill_is_before_start_now(foreign_shop: Shop, install: str) -> None:
     prepare(foreign_shop, install, start="now")
     foreign_shop.relay()
@@ -36,7 +35,6 @@ def test_the_backfill_is_before_start_now(foreign_shop: Shop, install: str) -> N
 
 
 @INSTALLS
-@pytest.mark.extended
 def test_a_compacted_entity_is_recognised_by_its_meta_row(foreign_shop: Shop, install: str) -> None:
     prepare(foreign_shop, install)
     foreign_shop.relay()

@@ -106,7 +106,6 @@ def test_verify_goes_on_if_the_slot_passes_its_cursor(
         run.verify(load_config(logged.file, {}), "orders")
 
 
-@pytest.mark.extended
 def test_a_round_goes_on_if_the_slot_passes_its_cursor(
     logged: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -83,7 +83,6 @@ class TestPostgres(OffsetStoreContract, StoreControlContract):
         return SqlSubject(database_url)
 
 
-@pytest.mark.extended
 class TestAsyncpg(OffsetStoreContract, StoreControlContract):
     @pytest.fixture
     def subject(self, database_url: str) -> ReadModelSubject:

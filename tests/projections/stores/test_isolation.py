@@ -207,7 +207,6 @@ def test_a_worker_that_dies_in_sqlites_queue_is_passed(url, monkeypatch):
     assert not folder.exists()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("level", _LEVELS[:2])
 def test_a_frozen_worker_loses_the_turn_and_its_batch(url, level, monkeypatch):
     monkeypatch.setattr(f"{_TURNS}._REPORT_S", 0)

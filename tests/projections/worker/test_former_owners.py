@@ -109,7 +109,7 @@ def test_the_successor_waits_for_the_last_call_of_the_former_owner(kind, request
 
 
 @pytest.mark.usefixtures("_short_lease")
-@pytest.mark.parametrize("link", ["silent", pytest.param("intact", marks=pytest.mark.extended)])
+@pytest.mark.parametrize("link", ["silent", "intact"])
 @pytest.mark.parametrize("kind", SERVERS)
 def test_a_former_owner_whose_session_was_ended_starts_no_call_after_its_successor(
     kind, link, request

@@ -33,7 +33,6 @@ def test_a_partition_that_waits_lets_the_others_go_on(shop, error):
     assert list(store.rows) == list(range(6))
 
 
-@pytest.mark.extended
 def test_workers_with_different_stores_are_not_ready(shop, monkeypatch):
     monkeypatch.setattr("bridge.projections.worker.foreign_stores.PATIENCE_S", 1)
     shop.publish([Applied(entity, 1) for entity in _ENTITIES])

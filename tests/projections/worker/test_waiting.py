@@ -81,14 +81,12 @@ def test_a_hung_handler_fails_its_event(model, where, monkeypatch):
     assert model.applied() == ALL
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("model", SERVERS, indirect=True)
 def test_without_a_limit_a_hung_call_fails_once_its_transaction_has_ended(model):
     hang = then(lambda _: asyncio.Event().wait())
     model.assert_stops_at_the_bad_event(hang, "idle for more than 2 s", max_idle_s=2)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("model", SERVERS, indirect=True)
 def test_a_long_call_that_is_not_idle_runs_on(model):
     sleep = "SELECT SLEEP(3)" if model.on_mysql else "SELECT pg_sleep(3)"
@@ -357,7 +355,6 @@ def test_wrong_settings_are_refused(options, message):
 
 
 @pytest.mark.parametrize("kind", ["memory", *DATABASES])
-@pytest.mark.extended
 def test_a_reset_waits_for_an_at_least_once_batch(request, kind):
     steps, inside, go_on = [], asyncio.Event(), asyncio.Event()
     if kind == "memory":

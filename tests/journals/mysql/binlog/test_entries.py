@@ -18,8 +18,6 @@ from tests.journals.mysql.subject import Client, MysqlSubject
 from tests.logs.capture import capture_logs
 from tests.services.mysql import database_of
 
-pytestmark = pytest.mark.extended
-
 _NARROW = PageLimits(max_rows=2, max_bytes=150)
 _AS_TEXT = "SET binlog_format = STATEMENT"
 

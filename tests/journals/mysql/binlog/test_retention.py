@@ -2,10 +2,6 @@
 
 import re
 
-import pytest
-
-pytestmark = pytest.mark.extended
-
 
 def _warnings(journal):
     return [one for one in journal.installer().inspect().warnings if "less than a day" in one.what]

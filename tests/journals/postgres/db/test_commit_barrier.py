@@ -160,7 +160,6 @@ def test_a_row_that_was_read_survives_a_crash(private_postgres, journals, orderi
 
 
 @pytest.mark.servers
-@pytest.mark.extended
 def test_a_promotion_passes_only_if_nothing_was_lost(journals) -> None:
     with primary_server() as primary:
         urls = {name: primary.create_database() for name in ("whole", "cut", "with_lsn")}
@@ -190,7 +189,6 @@ def test_a_promotion_passes_only_if_nothing_was_lost(journals) -> None:
                 readings["with_lsn"].restart()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("ordering", ["snapshot", pytest.param("wal", marks=pytest.mark.slow)])
 def test_on_neon_a_read_waits_for_the_safekeepers(private_postgres, journals, ordering) -> None:
     server = private_postgres({"neon.timeline_id": "0123", "synchronous_commit": "local"})

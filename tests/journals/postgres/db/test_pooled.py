@@ -35,7 +35,6 @@ class ThroughPooler:
         assert session_states(url) == before
 
 
-@pytest.mark.extended
 class TestOutbox(ThroughPooler, direct.TestPostgresOutbox):
     pass
 

@@ -11,8 +11,6 @@ from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading
 from tests.journals.postgres.application import DEBEZIUM, Application, MakeApplication, payloads
 
-pytestmark = pytest.mark.extended
-
 PLAIN = DEBEZIUM.partition("\n  PARTITION BY")[0]
 
 

@@ -82,7 +82,6 @@ def test_a_restored_dump_collects_events_before_init(
 
 
 @pytest.mark.parametrize("tables", ["ALL TABLES", "TABLE events"])
-@pytest.mark.extended
 def test_a_subscriber_with_the_trigger_replicates_and_has_one_copy_of_each_event(
     application: MakeApplication, other_url: str, tables: str
 ) -> None:

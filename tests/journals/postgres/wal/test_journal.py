@@ -418,7 +418,6 @@ def test_a_slot_whose_wal_was_removed_is_lost(private_postgres: PostgresFactory)
     shop.close()
 
 
-@pytest.mark.extended
 def test_the_only_wal_sender_is_left_to_the_reader(private_postgres: PostgresFactory) -> None:
     with closing(Shop(private_postgres({"max_wal_senders": "1"}).create_database(), TABLE)) as shop:
         shop.retention().hold()
@@ -427,7 +426,6 @@ def test_the_only_wal_sender_is_left_to_the_reader(private_postgres: PostgresFac
         assert any("max_wal_senders is 1" in one.what for one in warnings)
 
 
-@pytest.mark.extended
 def test_the_last_wal_sender_is_left_to_the_reader(private_postgres: PostgresFactory) -> None:
     with (
         closing(Shop(private_postgres({"max_wal_senders": "2"}).create_database(), TABLE)) as shop,
@@ -438,7 +436,6 @@ def test_the_last_wal_sender_is_left_to_the_reader(private_postgres: PostgresFac
         caught_up(shop)
 
 
-@pytest.mark.extended
 def test_init_refuses_a_server_with_one_slot(private_postgres: PostgresFactory) -> None:
     url = private_postgres({"max_replication_slots": "1"}).create_database()
     with pytest.raises(SetupError, match="max_replication_slots is 1"):

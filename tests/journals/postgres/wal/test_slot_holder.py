@@ -51,7 +51,6 @@ def test_a_held_slot_is_active_and_follows_the_cursor(database_url):
         wait_until(lambda: not _slot(shop, "active"), 30, "the slot is free")
 
 
-@pytest.mark.extended
 def test_the_slots_of_a_quiet_server_follow_by_time(database_url):
     with closing(Shop(database_url, TABLE)) as shop:
         reading = caught_up(shop)

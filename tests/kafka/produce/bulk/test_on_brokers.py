@@ -151,7 +151,6 @@ def _rows(tag):
     ]  # fmt: skip
 
 
-@pytest.mark.extended
 def test_a_java_consumer_finds_the_same_records_as_with_librdkafka(kafka, app, subject, opened):
     sides = [(KafkaPublisher, "none")]
     sides += [(BulkPublisher, codec) for codec in ("none", "gzip", "snappy", "lz4", "zstd")]

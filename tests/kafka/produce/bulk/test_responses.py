@@ -94,7 +94,6 @@ def test_a_dropped_response_to_a_change_drops_the_producer(rig, api):
 
 
 @pytest.mark.parametrize("api", _REQUESTS, ids=lambda api: api.name)
-@pytest.mark.extended
 def test_a_response_that_comes_too_late_drops_the_producer(rig, api, monkeypatch):
     """It is held back until the producer gives up, and so reaches no later one."""
     given_up, close = threading.Event(), rig.publisher.close
