@@ -70,8 +70,8 @@ def test_an_engine_that_cannot_be_loaded_is_named(use):
     assert [message.id for message in checks.run_checks(tags=["bridge"])] == ["bridge.W002"]
 
 
-def test_an_unsupported_engine_is_named(use, monkeypatch):
-    use(default=database_settings("sqlite:///:memory:"))
+def test_an_unsupported_engine_is_named(use, monkeypatch, tmp_path):
+    use(default=database_settings(f"sqlite:///{tmp_path}/shop.db"))
     monkeypatch.setattr(type(connections["default"]), "vendor", "oracle")
     assert _found() == ["bridge.W003"]
     with pytest.raises(BridgeError, match="does not support"):

@@ -5,6 +5,7 @@
 """
 
 import dataclasses
+import enum
 import importlib
 import inspect
 import re
@@ -16,6 +17,8 @@ PUBLIC = [name.strip("`") for cell in _FIRST_CELLS for name in cell.split(", ")]
 
 
 def _parameters(function):
+    if isinstance(function, enum.EnumType):  # its signature is Python's, and differs by version
+        return []
     try:
         return [name for name in inspect.signature(function).parameters if name != "self"]
     except (TypeError, ValueError):

@@ -4,6 +4,7 @@ import json
 import sqlite3
 import time
 import uuid
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -45,7 +46,7 @@ class _Subject(JournalSubject):
         )
 
     def schema(self) -> list[Any]:
-        with sqlite3.connect(self.path) as conn:
+        with closing(sqlite3.connect(self.path)) as conn:
             return conn.execute(
                 "SELECT * FROM sqlite_master WHERE name <> 'sqlite_sequence'"
             ).fetchall()

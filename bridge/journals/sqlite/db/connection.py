@@ -3,7 +3,7 @@
 import os
 import sqlite3
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from urllib.parse import quote
 
 from bridge.drivers.failures import outage, refused
@@ -63,7 +63,7 @@ def connect(url: str, timeout_s: float | None = None) -> sqlite3.Connection:
             "correct the path in the journal's url, or let the application create the file; an "
             "empty one will do for `bridge init`",
         )
-    with database_errors(f"opening {path}"):
+    with database_errors(f"opening {path}"), ExitStack() as on_failure:
         conn = sqlite3.connect(
             f"file:{quote(path)}?mode=rw",
             uri=True,
@@ -71,9 +71,11 @@ def connect(url: str, timeout_s: float | None = None) -> sqlite3.Connection:
             isolation_level=None,
             check_same_thread=False,
         )
+        on_failure.callback(conn.close)
         add_functions(conn)
         # EXTRA also flushes the folder, so that no rollback journal reappears and undoes a commit.
         conn.execute("PRAGMA synchronous = EXTRA")
+        on_failure.pop_all()
         return conn
 
 

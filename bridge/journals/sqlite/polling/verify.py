@@ -3,7 +3,7 @@
 import json
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -54,9 +54,10 @@ class SqliteSource(SqlSource):
         self._table = table
         self._meta = f"{table.table}_meta"
 
-        with self._errors():
+        with self._errors(), ExitStack() as on_failure:
             uri = f"{file.absolute().as_uri()}?mode=ro"
             self._db = sqlite3.connect(uri, uri=True, isolation_level=None)
+            on_failure.callback(self._db.close)
             self._db.execute("BEGIN")
             self._db.execute("SELECT 1 FROM sqlite_master").fetchone()  # takes the snapshot
             add_functions(self._db)
@@ -75,6 +76,7 @@ class SqliteSource(SqlSource):
                 "key": table.key,
                 "number": table.sql("read", "number"),
             }
+            on_failure.pop_all()
 
     def rows(self) -> Iterator[SourceEvent]:
         return self._read(self._raw())
