@@ -1,6 +1,7 @@
 """How the cursor's position classifies each row, on both databases."""
 
 import sqlite3
+from contextlib import closing
 from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
@@ -212,5 +213,6 @@ def test_sqlite_detects_deleted_rows_and_the_lowest_retained_number(lite: Path) 
 
 
 def test_a_missing_sqlite_table_is_a_setup_error(lite: Path) -> None:
-    with pytest.raises(SetupError, match="no such table"):
-        list(SqliteSource(lite, replace(ACTOR_TS, table="absent"), None).rows())
+    source = SqliteSource(lite, replace(ACTOR_TS, table="absent"), None)
+    with closing(source), pytest.raises(SetupError, match="no such table"):
+        list(source.rows())
