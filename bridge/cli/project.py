@@ -40,8 +40,7 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
     stop.listen()
     from bridge.logs import bind_process
     from bridge.projections.loader import load_projection
-    from bridge.relay.process.garbage import collecting_garbage
-    from bridge.relay.process.memory_tuning import tune_gc
+    from bridge.relay.process.memory_tuning import collecting_garbage, tune_gc
 
     with logged_end():
         config = state.config

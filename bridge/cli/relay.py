@@ -50,9 +50,8 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     from bridge.kafka.factory import kafka_topics
     from bridge.relay.factory import assemble_relay
-    from bridge.relay.process.garbage import collecting_garbage
     from bridge.relay.process.gate import PauseGate
-    from bridge.relay.process.memory_tuning import tune_gc
+    from bridge.relay.process.memory_tuning import collecting_garbage, tune_gc
 
     _log_start(config, journal, None)
     gate = PauseGate(lambda: config, journal)
@@ -66,9 +65,8 @@ def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
 
 def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
     from bridge.relay.factory import assemble_relay
-    from bridge.relay.process.garbage import collecting_garbage
     from bridge.relay.process.gate import RelayGate
-    from bridge.relay.process.memory_tuning import tune_gc
+    from bridge.relay.process.memory_tuning import collecting_garbage, tune_gc
     from bridge.relay.process.supervisor import RelaySupervisor
     from bridge.relay.shard.runtime import ThreadRuntime
 

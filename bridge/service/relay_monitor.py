@@ -20,7 +20,7 @@ from bridge.journals.shared.log.silence import silent_log
 from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.ops.audit.losses import losses_json
-from bridge.ops.status.switchover import switchover_json, worst_by_standby
+from bridge.ops.status.slot import switchover_json, worst_by_standby
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.observer import InstanceReport
 from bridge.service.health import Health, HealthLog, ProcessState, error_json

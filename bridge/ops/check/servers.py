@@ -39,8 +39,7 @@ from bridge.ops.status.collect import (
     unpublished_rows,
 )
 from bridge.ops.status.id_reuse import id_reuse_problem
-from bridge.ops.status.retained_wal import retained_wal_problems
-from bridge.ops.status.switchover import SWITCHOVER_HINT, switchover_text
+from bridge.ops.status.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
 from bridge.ops.topic_plan import TAG_ROWS
 from bridge.relay.start_check import ignored_start, require_first_cursor
 from bridge.relay.take_over import TakeOver

@@ -1,14 +1,17 @@
 """Determine which events a re-anchoring gives up because only a transaction log has held them."""
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass
 
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.errors import OperatorError
+from bridge.journals.registry import open_outbox_table
+from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.seal import seal_of
 
-__all__ = ["LogLoss", "find_log_loss"]
+__all__ = ["LogLoss", "describe_marked_rows", "find_log_loss"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,3 +77,31 @@ def find_log_loss(context: JournalContext, cursors: Sequence[Cursor]) -> LogLoss
     position = slowest.position if slowest else None
     installer = context.open_installer()
     return LogLoss(installer.log_gap(position), installer.skipped_by_new_cursor(position))
+
+
+def describe_marked_rows(context: JournalContext) -> list[str]:
+    """Say what happens to the rows that are marked as sent; no lines if there are none.
+
+    Raises:
+        BridgeError: the database cannot be read.
+    """
+    layout = context.journal.effective_layout
+    if layout.sent is None:
+        return []
+    with closing(open_outbox_table(context.config, context.name)) as table:
+        note, now = parse_note(table.noted_marks()), table.marks()
+    if not now.sent:
+        return []
+    then = f" ({note.sent} were at the first `bridge init`)" if note else ""
+    counted = f"{now.sent} rows are marked as sent{then}"
+    if (newest := sent_up_to(note, layout)) is None:
+        return [
+            f"not compared: {counted}, and no id or time shows which are newer; any that were "
+            "inserted with the mark, or marked, before a relay had read them are lost unless you "
+            "write them again"
+        ]
+    return [
+        f"{counted}. Those with an id or time (in ms) above {newest} are newer, and are published "
+        "if the topics lack them, even if a poller has sent them since",
+        f"not compared: marked rows with an id or time up to {newest}, which count as the poller's",
+    ]

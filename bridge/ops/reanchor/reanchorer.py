@@ -21,8 +21,7 @@ from bridge.journals.ports.start import RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff, compare_with_topics
-from bridge.ops.reanchor.log_loss import LogLoss, find_log_loss
-from bridge.ops.reanchor.marked_rows import describe_marked_rows
+from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
 from bridge.ops.reanchor.start_point import last_rejected_number

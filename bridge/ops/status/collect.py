@@ -48,7 +48,7 @@ from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.status.clean_up import clean_up_report
 from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
 from bridge.ops.status.id_reuse import id_reuse_problem
-from bridge.ops.status.retained_wal import retained_wal_problems
+from bridge.ops.status.slot import retained_wal_problems
 
 __all__ = [
     "JournalStatus",

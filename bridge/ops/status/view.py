@@ -15,8 +15,7 @@ from bridge.ops.status.bypassed import BYPASSED_LIMIT
 from bridge.ops.status.clean_up import clean_up_text
 from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
-from bridge.ops.status.retained_wal import retained_wal_text
-from bridge.ops.status.switchover import switchover_json, switchover_text
+from bridge.ops.status.slot import retained_wal_text, switchover_json, switchover_text
 from bridge.ops.text import age, at_least, printable
 
 __all__ = ["status_json", "status_text"]

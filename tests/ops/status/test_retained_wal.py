@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.journals.ports.health import RetainedLog
-from bridge.ops.status.retained_wal import retained_wal_problems
+from bridge.ops.status.slot import retained_wal_problems
 
 _MB = 1_000_000
 

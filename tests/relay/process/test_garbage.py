@@ -5,7 +5,7 @@ import weakref
 
 import pytest
 
-from bridge.relay.process import garbage
+from bridge.relay.process import memory_tuning as garbage
 from tests.waiting import wait_until
 
 
