@@ -1,14 +1,5 @@
 -- The backfill of a journal whose events are numbered by `bridge init`, under ordering `wal`.
 
--- name: count_listed
-SELECT count(*) FROM {before}
-WHERE app = {app} AND journal = {journal} AND first_nr > {after} AND first_nr <= {last}
-
--- name: count_deleted
-SELECT (SELECT count(*) FROM {before}
-        WHERE app = {app} AND journal = {journal} AND first_nr > {after})
-       - (SELECT count(DISTINCT sequence_nr) FROM {source} AS journal WHERE sequence_nr > {after})
-
 -- name: columns
 -- Those that the WAL would have, and that the role may read.
 SELECT attrelid::bigint, attname::text, convert_to(attname::text, getdatabaseencoding()),

@@ -326,6 +326,15 @@ SELECT count(*), coalesce(sum(('x' || left(encode(event_key, 'hex'), 15))::bit(6
 FROM (SELECT event_key FROM {stored} AS journal
       WHERE coalesce({age}, 0) = 0 OR {age} <= {floor} LIMIT {limit}) AS old_rows
 
+-- name: count_listed
+SELECT count(*) FROM {before}
+WHERE app = {app} AND journal = {journal} AND first_nr > {after} AND first_nr <= {last}
+
+-- name: count_deleted
+SELECT (SELECT count(*) FROM {before}
+        WHERE app = {app} AND journal = {journal} AND first_nr > {after})
+       - (SELECT count(DISTINCT sequence_nr) FROM {source} AS journal WHERE sequence_nr > {after})
+
 -- name: count_rows
 SELECT count(*) FROM {member}
 

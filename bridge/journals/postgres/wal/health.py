@@ -14,7 +14,7 @@ from bridge.journals.postgres.wal.retention.standby_copies import (
     host_urls,
     verdicts,
 )
-from bridge.journals.postgres.wal.slot import damage, remedy, require_slot, slot_status
+from bridge.journals.postgres.wal.slot import damage, remedy, require_slot
 from bridge.journals.postgres.wal.stream.backlog import pending_rows
 
 __all__ = ["PostgresWalHealth"]
@@ -45,18 +45,18 @@ class PostgresWalHealth(PostgresHealth):
 
     def kept_log(self) -> RetainedLog | None:
         with self._session() as conn:
-            names, slot = require_slot(conn, self._table)
-            now = slot_status(conn, names)
-            hint = remedy(now, now.lost and tables_of(conn, names).unlogged)
+            database, slot = require_slot(conn, self._table)
+            now = database.slot_status()
+            hint = remedy(now, now.lost and tables_of(database).unlogged)
         return RetainedLog(now.retained or 0, now.left, damage(slot, now), hint)
 
     def standby_slots(self) -> Sequence[StandbySlot]:
         with self._session() as conn:
-            names, _ = require_slot(conn, self._table)
-            followers = followers_of(conn, names.slot)
+            database, _ = require_slot(conn, self._table)
+            followers = followers_of(conn, database.slot)
             others = host_urls(current_url(self._url))
             others.pop(f"{conn.info.host}:{conn.info.port}", None)
-        copies = copies_on_hosts(others, names.slot)  # may take long, so outside a transaction
-        with self._session() as conn:
-            confirmed = slot_status(conn, names).confirmed or 0
+        copies = copies_on_hosts(others, database.slot)  # may take long, so outside a transaction
+        with self._session():
+            confirmed = database.slot_status().confirmed or 0
         return list(verdicts(followers, copies, confirmed))

@@ -39,13 +39,10 @@ from bridge.journals.postgres.wal.retention.slot_copy import SlotCopy
 from bridge.journals.postgres.wal.setup.slot_creation import OVERTAKEN_KEY, create_slot
 from bridge.journals.postgres.wal.slot import (
     Slot,
-    WalNames,
-    numbering_of,
-    read_state,
+    WalDatabase,
     require_retained,
     require_slot,
     require_undamaged,
-    slot_status,
 )
 from bridge.journals.postgres.wal.slot_guard import RelaySlotGuard, SlotGuard
 from bridge.journals.postgres.wal.stream.connection import WalStream
@@ -80,8 +77,7 @@ class _Session:
         arrived: the LSN that includes a row for which the reader has just waited.
     """
 
-    conn: _Conn
-    names: WalNames
+    database: WalDatabase
     slot: Slot
     pages: PostgresPageReader
     rows: WalRowConverter
@@ -94,6 +90,10 @@ class _Session:
     at: WalPosition | None = None
     arrived: int | None = None
     copy: SlotCopy | None = None
+
+    @property
+    def conn(self) -> _Conn:
+        return self.database.conn
 
 
 class WalJournal(PostgresReader, ABC):
@@ -122,20 +122,20 @@ class WalJournal(PostgresReader, ABC):
                 # a promoted standby: `reanchor` alone would not help
                 self._require_intact_slot(conn)
                 raise
-            names, slot = require_slot(conn, self._table)
-            self._table = for_backfill(conn, names)
-            names = WalNames(self._table, names.slot)
+            database, slot = require_slot(conn, self._table)
+            self._table = for_backfill(database)
+            database = WalDatabase(conn, self._table, database.slot)
             self._queries = ReadQueries(self._table, self._limits)
             # Before the inspection, which would only ask to undo the cause of missed rows.
-            guard = (RelaySlotGuard if self._is_relay else SlotGuard)(conn, names)
+            guard = (RelaySlotGuard if self._is_relay else SlotGuard)(database)
             self._require_intact_slot(conn)
             inspect(conn, self._table).require_fit()
             self._barrier.reset(identity.timeline)
             self._barrier.wait_for_current(conn)
             if cursor is None:
-                slot = self._renew_backfill(conn, catch_up, names, slot)
+                slot = self._renew_backfill(database, catch_up, slot)
                 identity = self._witness.establish(conn, None)
-            self._session = session = self._open(conn, catch_up, names, slot, cursor, guard)
+            self._session = session = self._open(database, catch_up, slot, cursor, guard)
             position = self._first_position(session) if cursor is None else cursor.position
             return Attached(identity, position, self._begin(session, position, cursor))
 
@@ -178,7 +178,7 @@ class WalJournal(PostgresReader, ABC):
     ) -> tuple[list[JournalRow], int]:
         """Convert logged rows; return a page of events, and how many rows it has used."""
 
-    def _renew_backfill(self, _conn: _Conn, _lock: _Conn, _names: WalNames, slot: Slot, /) -> Slot:
+    def _renew_backfill(self, _database: WalDatabase, _lock: _Conn, slot: Slot, /) -> Slot:
         """Return the slot from which a reader starts that has no cursor."""
         return slot
 
@@ -191,54 +191,52 @@ class WalJournal(PostgresReader, ABC):
         return page
 
     def _require_intact_slot(self, conn: _Conn) -> None:
-        names, slot = require_slot(conn, self._table)
-        require_undamaged(self.display_name, slot, slot_status(conn, names))
+        database, slot = require_slot(conn, self._table)
+        require_undamaged(self.display_name, slot, database.slot_status())
 
     def _open(
         self,
-        conn: _Conn,
+        database: WalDatabase,
         catch_up: _Conn,
-        names: WalNames,
         slot: Slot,
         cursor: Cursor | None,
         guard: SlotGuard,
     ) -> _Session:
+        conn = database.conn
         queries = self._queries = self._queries.on(conn)
-        now, numbering = slot_status(conn, names), numbering_of(conn, names)
+        now, numbering = database.slot_status(), database.numbering()
         if (now.confirmed or 0) > slot.began and not numbering and self._reads_whole_table(cursor):
             queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
             slot = replace(slot, began=now.flushed)
-        rows = WalRowConverter(conn, self._table, names, self._queries, self._limits)
-        open_stream = self._stream_opener(conn, names)
-        second_stream = partial(WalStream, self._url, f"{self._label} names", names.slot)
+        rows = WalRowConverter(database, self._queries, self._limits)
+        open_stream = self._stream_opener(database)
+        second_stream = partial(WalStream, self._url, f"{self._label} names", database.slot)
         decoder = Decoder(
-            conn,
-            self._table,
-            names,
+            database,
             self._limits.event,
             keeps_rows=self._table.numbers_events,
-            schemas=SchemaNames(conn, names, second_stream),
+            schemas=SchemaNames(database, second_stream),
             note_skipped=guard.watch.note_skipped if isinstance(guard.watch, MemberWatch) else None,
         )
         flush = partial(self._barrier.wait_for_current, conn)
         reader = WalReader(open_stream, decoder, self._limits, flush)
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
-        originals = WalOriginals(self._url, self._label, names, self._limits)
-        overtaken = int(read_state(conn, names, OVERTAKEN_KEY) or 0)
+        originals = WalOriginals(self._url, self._label, database, self._limits)
+        overtaken = int(database.read_state(OVERTAKEN_KEY) or 0)
         return _Session(
-            conn, names, slot, pages, rows, decoder, reader, originals, numbering, guard, overtaken
+            database, slot, pages, rows, decoder, reader, originals, numbering, guard, overtaken
         )
 
-    def _stream_opener(self, conn: _Conn, names: WalNames) -> Callable[[int], WalStream]:
+    def _stream_opener(self, database: WalDatabase) -> Callable[[int], WalStream]:
         """A relay names its copy of the slot after its shard, and ends its predecessor's."""
         label, messages = f"{self._label} log", bool(self._table.message_prefix)
         opener = partial(
-            WalStream, self._url, label, names.slot, messages=messages, silence=self._silence
+            WalStream, self._url, label, database.slot, messages=messages, silence=self._silence
         )
         if not self._is_relay:
             return opener
-        prefix = copy_prefix(names.slot, self._options.shard.number)
-        end_readers(conn, prefix)
+        prefix = copy_prefix(database.slot, self._options.shard.number)
+        end_readers(database.conn, prefix)
         return partial(opener, copy=prefix)
 
     def _first_position(self, session: _Session) -> Position:
@@ -249,20 +247,20 @@ class WalJournal(PostgresReader, ABC):
         return self._backfill_beginning(session.conn)
 
     def _first_numbered(self, session: _Session, numbering: Numbering) -> Position:
-        confirmed = slot_status(session.conn, session.names).confirmed or 0
+        confirmed = session.database.slot_status().confirmed or 0
         if confirmed <= session.slot.began or self._start != "now":
             numbering.require_start(self.display_name, self._start)
         if confirmed <= session.slot.began:
             return BackfillPosition(by_entity=False)
         if self._is_relay:
             warn_of_older_rows(self.display_name)
-        [(now_us,)] = session.conn.execute(session.names.statement("clock_us").encode())
+        [(now_us,)] = session.database.execute("clock_us")
         return WalPosition(confirmed, 0, now_us)
 
     def _begin(
         self, session: _Session, position: Position, cursor: Cursor | None = None
     ) -> list[RowKey]:
-        now = slot_status(session.conn, session.names)
+        now = session.database.slot_status()
         require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
             if session.numbering is not None and self._is_relay:
@@ -290,7 +288,7 @@ class WalJournal(PostgresReader, ABC):
             self._begin(session, position)
         flushed, session.arrived = session.arrived, None
         if flushed is None:
-            [(flushed,)] = session.conn.execute(session.names.statement("flushed").encode())
+            [(flushed,)] = session.database.execute("flushed")
         session.at = None
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
@@ -379,18 +377,18 @@ class _StoredNumbers(WalJournal):
             return rows_of_members(session.rows, session.decoder, found)
         return session.rows.rows(found)
 
-    def _renew_backfill(self, conn: _Conn, lock: _Conn, names: WalNames, slot: Slot, /) -> Slot:
+    def _renew_backfill(self, database: WalDatabase, lock: _Conn, slot: Slot, /) -> Slot:
         """List the table again if the slot has advanced, unless another shard has just done so."""
         lists = self._is_relay and self._start != "now"
-        if not lists or (slot_status(conn, names).confirmed or 0) <= slot.began:
+        if not lists or (database.slot_status().confirmed or 0) <= slot.began:
             return slot
         with lock.transaction():
-            lock.execute(names.statement("lock_backfill").encode())
-            if (current := require_slot(conn, self._table)[1]) != slot:
+            lock.execute(database.statement("lock_backfill").encode())
+            if (current := require_slot(database.conn, self._table)[1]) != slot:
                 return current
             # A restored cursor would skip the new backfill's rows.
-            conn.execute(names.statement("forget_witnesses").encode())
-            return create_slot(conn, self._url, names, self._start)
+            database.execute("forget_witnesses")
+            return create_slot(database, self._url, self._start)
 
     def _reads_whole_table(self, cursor: Cursor | None, /) -> bool:
         if self._is_relay:
@@ -448,9 +446,9 @@ class _AssignedNumbers(WalJournal):
         page = super()._read_backfill(session, position)
         if not self._is_relay:
             return page
-        page = with_missing(page, partial(session.originals.count_listed, session.conn))
+        page = with_missing(page, session.database.count_listed)
         if isinstance(page.end, WalPosition):  # the last page
-            page = replace(page, missing=page.missing + unlisted_rows(session.conn, session.names))
+            page = replace(page, missing=page.missing + unlisted_rows(session.database))
         return LivePage(**vars(page), originals=session.originals.of_backfill)
 
 

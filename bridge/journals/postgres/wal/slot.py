@@ -11,11 +11,12 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from psycopg import Connection, errors, sql
+from psycopg import Connection, Cursor, errors, sql
 from psycopg.rows import class_row
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
@@ -31,21 +32,14 @@ __all__ = [
     "SEALED_KEY",
     "Slot",
     "SlotStatus",
-    "WalNames",
-    "commit_state",
+    "WalDatabase",
     "damage",
-    "keep_alive",
-    "numbering_of",
     "read_columns",
-    "read_state",
-    "recorded",
     "remedy",
     "require_retained",
     "require_slot",
     "require_undamaged",
     "slot_name",
-    "slot_status",
-    "write_state",
 ]
 
 _FILE = "wal"
@@ -128,16 +122,18 @@ class SlotStatus:
     is_sealed: bool = False
 
 
-class WalNames:
-    """The statements of `wal.sql`, filled with the names of one journal and its reader.
+class WalDatabase:
+    """Runs the statements of `wal.sql` on one connection, for one journal and its reader.
 
     Attributes:
         slot: name of the slot and of its publication.
         seal: name of the constraint of `WalSeal`, or of the schema of a `Lockout`.
     """
 
-    def __init__(self, table: JournalTable, slot: str) -> None:
+    def __init__(self, conn: Connection[Any], table: JournalTable, slot: str | None = None) -> None:
+        self.conn = conn
         self.table = table
+        slot = slot or slot_name(conn, table)
         self.slot = slot
         app, journal = reader_of(table)
         self.seal = f"bridge_sealed_{hashlib.sha256(f'{app}/{journal}'.encode()).hexdigest()[:12]}"
@@ -167,17 +163,81 @@ class WalNames:
             self._values[part] = sql.SQL(compose(_FILE, part, **self._values))
         self._composed: dict[str, str] = {}
 
+    def fill(self, file: str, name: str, **more: sql.Composable) -> str:
+        """Return a statement of any file with the journal's names filled in."""
+        return compose(file, name, **{**self._values, **more})
+
     def statement(self, name: str, **more: sql.Composable) -> str:
         if more:
-            return compose(_FILE, name, **{**self._values, **more})
+            return self.fill(_FILE, name, **more)
         if name not in self._composed:  # some run at every poll
             self._composed[name] = compose(_FILE, name, **self._values)
         return self._composed[name]
 
-    def on_trees(self, name: str, oids: Iterable[int], **more: sql.Composable) -> bytes:
-        """Return a statement about these tables, with their partitions and child tables."""
+    def execute(self, name: str, **more: sql.Composable) -> Cursor[Any]:
+        return self.conn.execute(self.statement(name, **more).encode())
+
+    def on_trees(self, name: str, oids: Iterable[int], **more: sql.Composable) -> Cursor[Any]:
+        """Execute a statement about these tables, with their partitions and child tables."""
         trees = self.statement("trees", oids=sql.Literal(f"{{{','.join(map(str, oids))}}}"))
-        return self.statement(name, trees=sql.SQL(trees), **more).encode()
+        return self.execute(name, trees=sql.SQL(trees), **more)
+
+    def recorded_slot(self) -> Slot | None:
+        """Return the record of the reader's slot; None if none was created."""
+        text = self.read_state("slot")
+        return None if text is None else Slot.parse(text)
+
+    def installed_slot(self) -> Slot | None:
+        """Do as `recorded_slot`, in a database that may lack `bridge_state`."""
+        has_state = catalog.relation(self.conn, self.table.home, STATE_TABLE)
+        return self.recorded_slot() if has_state else None
+
+    def read_state(self, key: str) -> str | None:
+        """Return a value of the journal's reader in `bridge_state`."""
+        row = self.execute("noted", key=sql.Literal(key)).fetchone()
+        return None if row is None else str(row[0])
+
+    def write_state(self, key: str, value: str) -> None:
+        """Store a value of the journal's reader in `bridge_state`."""
+        self.execute("note", key=sql.Literal(key), value=sql.Literal(value))
+
+    def commit_state(self, values: Mapping[str, str]) -> None:
+        """Store values in a transaction of their own, which does not wait for standbys."""
+        with self.conn.transaction():
+            self.conn.execute("SET LOCAL synchronous_commit = local")
+            for key, value in values.items():
+                self.write_state(key, value)
+
+    def numbering(self) -> Numbering | None:
+        """Return the start of the reader's sequence numbers; None if its events have their own."""
+        text = self.read_state(NUMBERING_KEY)
+        return None if text is None else Numbering.parse(text)
+
+    def slot_status(self) -> SlotStatus:
+        """Query the current state of the slot and its publication."""
+        with self.conn.cursor(row_factory=class_row(SlotStatus)) as cursor:
+            found = cursor.execute(self.statement("look").encode(), prepare=True).fetchone()
+        if found is None:
+            raise UnavailableError(
+                "PostgreSQL returned no slot state", "try again", code="database-unavailable"
+            )
+        return found
+
+    def keep_alive(self) -> None:
+        """Use the slot without moving it, which restarts `idle_replication_slot_timeout`."""
+        # Another relay may be using it, or have moved it just now.
+        with suppress(errors.ObjectInUse, errors.ObjectNotInPrerequisiteState):
+            self.execute("keep_alive")
+
+    def count_listed(self, after: int, last: int) -> int:
+        """Count the rows of the backfill with a number above `after`, up to `last`."""
+        [(count,)] = self.execute("count_listed", after=sql.Literal(after), last=sql.Literal(last))
+        return int(count)
+
+    def count_deleted(self, after: int) -> int:
+        """Count the rows of the backfill with a number above `after` that it would not find."""
+        [(count,)] = self.execute("count_deleted", after=sql.Literal(after))
+        return int(count)
 
 
 def read_columns(table: JournalTable) -> tuple[str, ...]:
@@ -212,55 +272,6 @@ def slot_name(conn: Connection[Any], table: JournalTable) -> str:
         )
     unique = hashlib.sha256(f"{app}/{journal}/{row[0]}".encode()).hexdigest()[:12]
     return f"bridge_{f'{app}_{journal}'.replace('-', '_')[:40]}_{unique}"
-
-
-def recorded(conn: Connection[Any], names: WalNames) -> Slot | None:
-    """Return the record of the reader's slot; None if none was created."""
-    text = read_state(conn, names, "slot")
-    return None if text is None else Slot.parse(text)
-
-
-def read_state(conn: Connection[Any], names: WalNames, key: str) -> str | None:
-    """Return a value of the journal's reader in `bridge_state`."""
-    row = conn.execute(names.statement("noted", key=sql.Literal(key)).encode()).fetchone()
-    return None if row is None else str(row[0])
-
-
-def write_state(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
-    """Store a value of the journal's reader in `bridge_state`."""
-    conn.execute(names.statement("note", key=sql.Literal(key), value=sql.Literal(value)).encode())
-
-
-def commit_state(conn: Connection[Any], names: WalNames, values: Mapping[str, str]) -> None:
-    """Store values in a transaction of their own, which does not wait for standbys."""
-    with conn.transaction():
-        conn.execute("SET LOCAL synchronous_commit = local")
-        for key, value in values.items():
-            write_state(conn, names, key, value)
-
-
-def numbering_of(conn: Connection[Any], names: WalNames) -> Numbering | None:
-    """Return the start of the reader's sequence numbers; None if its events have their own."""
-    text = read_state(conn, names, NUMBERING_KEY)
-    return None if text is None else Numbering.parse(text)
-
-
-def slot_status(conn: Connection[Any], names: WalNames) -> SlotStatus:
-    """Query the current state of the slot and its publication."""
-    with conn.cursor(row_factory=class_row(SlotStatus)) as cursor:
-        found = cursor.execute(names.statement("look").encode(), prepare=True).fetchone()
-    if found is None:
-        raise UnavailableError(
-            "PostgreSQL returned no slot state", "try again", code="database-unavailable"
-        )
-    return found
-
-
-def keep_alive(conn: Connection[Any], names: WalNames) -> None:
-    """Use the slot without moving it, which restarts `idle_replication_slot_timeout`."""
-    # Another relay may be using it, or have moved it just now.
-    with suppress(errors.ObjectInUse, errors.ObjectNotInPrerequisiteState):
-        conn.execute(names.statement("keep_alive").encode())
 
 
 def damage(slot: Slot, now: SlotStatus) -> str | None:
@@ -324,14 +335,14 @@ def require_retained(display_name: str, slot: Slot, now: SlotStatus, position: P
         )
 
 
-def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalNames, Slot]:
+def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalDatabase, Slot]:
     """Return the reader's slot; raise `SetupError` if none was created."""
-    names = WalNames(table, slot_name(conn, table))
-    slot = recorded(conn, names)
-    if slot is None or (numbering_of(conn, names) is not None) != table.numbers_events:
+    database = WalDatabase(conn, table)
+    slot = database.recorded_slot()
+    if slot is None or (database.numbering() is not None) != table.numbers_events:
         raise SetupError(
             f"journal {table.display_name} has no replication slot yet",
             "run `bridge init`" if slot is None else _OTHER_NUMBERING,
             code="journal-unfit",
         )
-    return names, slot
+    return database, slot

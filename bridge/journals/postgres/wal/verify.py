@@ -15,13 +15,7 @@ from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import row_age, stored_source
 from bridge.journals.postgres.polling.verify import PostgresSource
-from bridge.journals.postgres.wal.slot import (
-    numbering_of,
-    reader_of,
-    require_slot,
-    require_undamaged,
-    slot_status,
-)
+from bridge.journals.postgres.wal.slot import reader_of, require_slot, require_undamaged
 from bridge.journals.postgres.wal.stream.backlog import pending_rows
 from bridge.journals.shared.log.old_rows import aged_event
 from bridge.journals.shared.verify.digests import row_content
@@ -46,8 +40,8 @@ class PostgresWalSource(PostgresSource):
         try:
             if cursor is None:  # every row is pending, and the slot may have advanced
                 with self._errors():
-                    names, slot = require_slot(self._conn, self._table)
-                    require_undamaged(table.display_name, slot, slot_status(self._conn, names))
+                    database, slot = require_slot(self._conn, self._table)
+                    require_undamaged(table.display_name, slot, database.slot_status())
             else:
                 self._list_after(_wal_position(cursor))
         except BaseException:
@@ -104,7 +98,7 @@ class _IdentifiedRows(PostgresSource):
     def rows(self) -> Iterator[SourceEvent]:
         table = self._table
         with self._errors():
-            numbering = numbering_of(self._conn, require_slot(self._conn, table)[0])
+            numbering = require_slot(self._conn, table)[0].numbering()
         statement = compose(
             _FILE,
             "identified_rows",

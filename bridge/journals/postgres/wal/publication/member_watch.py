@@ -19,7 +19,7 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import Member, members_of, tables_like
 from bridge.journals.postgres.setup.required_columns import wrong_columns
 from bridge.journals.postgres.wal.publication.undone_changes import report_undone_changes
-from bridge.journals.postgres.wal.slot import WalNames, commit_state, read_state, write_state
+from bridge.journals.postgres.wal.slot import WalDatabase
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 
@@ -47,10 +47,9 @@ class _Table(NamedTuple):
 class MemberWatch:
     """Keeps a list of the tables that have the layout's columns and rows, but are no members."""
 
-    def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
-        self._conn = conn
-        self._table = table
-        self._names = names
+    def __init__(self, database: WalDatabase) -> None:
+        self._table = database.table
+        self._database = database
         self._due_s = 0.0
         self._may_have_changed = False
         self._skipped: set[int] = set()
@@ -66,25 +65,25 @@ class MemberWatch:
         self._may_have_changed |= moves
         if not self._may_have_changed or time.monotonic() < self._due_s:
             return
-        members = [one for one in members_of(self._conn, self._table) if one.is_complete]
-        tables = _descendants(self._conn, self._names, (one.oid for one in members))
+        members = [one for one in members_of(self._database.conn, self._table) if one.is_complete]
+        tables = _descendants(self._database, (one.oid for one in members))
         unread = dict(_unread(members, tables))
         state = self._report_joined([one for one in tables if one not in unread])
         if state := state | self._report_unread(unread):
-            commit_state(self._conn, self._names, state)
-        report_undone_changes(self._conn, self._names, members)
+            self._database.commit_state(state)
+        report_undone_changes(self._database, members)
         self._skipped.clear()
         self._may_have_changed, self._due_s = False, time.monotonic() + CHECK_PERIOD_S
 
     def _report_joined(self, tables: Sequence[_Table]) -> dict[str, str]:
         """Log the journal's tables that are on the list; return what to store."""
-        known = _recorded(self._conn, self._names)
+        known = _recorded(self._database)
         listed = {*known["others"], *self._skipped}
         joined = [one.name for one in tables if one.oid in listed]
         for name in joined:
             warn_of_renamed(self._table, name)
         # The log has a partition's rows under the name of its root.
-        found = _descendants(self._conn, self._names, listed - {one.oid for one in tables})
+        found = _descendants(self._database, listed - {one.oid for one in tables})
         others = {one.oid for one in found if one.oid in listed or one.is_partition}
         if not joined and others == set(known["others"]):
             return {}
@@ -103,18 +102,16 @@ class MemberWatch:
         return {UNREAD_KEY: _now_ms()} if new else {}
 
 
-def accept_members(
-    conn: Connection[Any], table: JournalTable, names: WalNames, *, is_new_slot: bool
-) -> None:
+def accept_members(database: WalDatabase, *, is_new_slot: bool) -> None:
     """List the tables outside the journal, and forget those that were reported.
 
     A table that has joined unreported stays listed, unless a new slot's backfill has its rows.
     """
-    alike = [one for one in tables_like(conn, table, "*", "*") if one.is_complete]
-    others = {one.oid for one in alike if not one.matches(table)}
+    alike = [one for one in tables_like(database.conn, database.table, "*", "*") if one.is_complete]
+    others = {one.oid for one in alike if not one.matches(database.table)}
     if not is_new_slot:
-        others.update(_recorded(conn, names)["others"])
-    write_state(conn, names, _KEY, _entry(others, []))
+        others.update(_recorded(database)["others"])
+    database.write_state(_KEY, _entry(others, []))
 
 
 def warn_of_renamed(table: JournalTable, name: str) -> None:
@@ -143,9 +140,9 @@ def check_members(conn: Connection[Any], table: JournalTable) -> Iterator[Findin
             yield warning(what, "run `bridge init` with --relay-role; row security needs BYPASSRLS")
 
 
-def check_renamed(conn: Connection[Any], names: WalNames) -> Iterator[Finding]:
+def check_renamed(database: WalDatabase) -> Iterator[Finding]:
     """Warn of the tables that a relay has found to have joined since `bridge init`."""
-    for name in _recorded(conn, names)["renamed"]:
+    for name in _recorded(database)["renamed"]:
         yield warning(
             f"{name} was renamed into the journal, or attached to one of its tables: rows that it "
             "held by then are not published",
@@ -153,9 +150,9 @@ def check_renamed(conn: Connection[Any], names: WalNames) -> Iterator[Finding]:
         )
 
 
-def _descendants(conn: Connection[Any], names: WalNames, oids: Iterable[int]) -> list[_Table]:
+def _descendants(database: WalDatabase, oids: Iterable[int]) -> list[_Table]:
     """Return those of the tables that exist, with their partitions and child tables."""
-    return list(map(_Table._make, conn.execute(names.on_trees("descendants", oids))))
+    return list(map(_Table._make, database.on_trees("descendants", oids)))
 
 
 def _unread(members: Sequence[Member], tables: Sequence[_Table]) -> Iterator[tuple[_Table, str]]:
@@ -168,8 +165,8 @@ def _unread(members: Sequence[Member], tables: Sequence[_Table]) -> Iterator[tup
             yield one, _CHILD
 
 
-def _recorded(conn: Connection[Any], names: WalNames) -> dict[str, Any]:
-    text = read_state(conn, names, _KEY)
+def _recorded(database: WalDatabase) -> dict[str, Any]:
+    text = database.read_state(_KEY)
     return json.loads(text) if text else {"others": [], "renamed": []}
 
 

@@ -2,13 +2,12 @@
 
 from typing import Any, NamedTuple
 
-from psycopg import Connection, sql
+from psycopg import sql
 
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.findings import Finding, error, refuse
-from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.publication.undone_changes import report_undone_changes
-from bridge.journals.postgres.wal.slot import SlotStatus, WalNames, commit_state, remedy
+from bridge.journals.postgres.wal.slot import SlotStatus, WalDatabase, remedy
 
 __all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of"]
 
@@ -46,18 +45,14 @@ class Tables(NamedTuple):
         return None
 
 
-def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
+def tables_of(database: WalDatabase) -> Tables:
     """Read the catalog; this takes no lock on the tables."""
-    return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
+    return Tables(*database.execute("tables").fetchall()[0])
 
 
-def partitions_entry(conn: Connection[Any], names: WalNames) -> str:
+def partitions_entry(database: WalDatabase) -> str:
     """Return the value for the key ``partitions`` that accepts the present ones with their rows."""
-    return _entries(_partitions(conn, names))
-
-
-def _partitions(conn: Connection[Any], names: WalNames) -> list[Any]:
-    return conn.execute(names.statement("partitions").encode()).fetchall()
+    return _entries(database.execute("partitions").fetchall())
 
 
 def _entries(partitions: list[Any]) -> str:
@@ -70,13 +65,12 @@ class TableWatch:
     `look` then reports the slot as damaged, until `bridge init` lists a new backfill.
     """
 
-    def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
-        self._conn = conn
-        self._display_name = table.display_name
-        self._names = names
+    def __init__(self, database: WalDatabase) -> None:
+        self._display_name = database.table.display_name
+        self._database = database
         self._checked: str | None = None
-        parts = {name: sql.SQL(names.statement(name)) for name in ("tables", "look")}
-        self._statement = names.statement("tables_and_slot", **parts).encode()
+        parts = {name: sql.SQL(database.statement(name)) for name in ("tables", "look")}
+        self._statement = database.statement("tables_and_slot", **parts).encode()
 
     def check(self, *, moves: bool = True) -> SlotStatus | None:
         """Check the tables if the log has moved; return the slot's state, unless this changed it.
@@ -87,7 +81,7 @@ class TableWatch:
         """
         if not moves:
             return None
-        [row] = self._conn.execute(self._statement, prepare=True)
+        [row] = self._database.conn.execute(self._statement, prepare=True)
         tables = Tables(*row[: len(Tables._fields)])
         if not tables.exists:
             what = f"table {self._display_name} does not exist"
@@ -103,7 +97,7 @@ class TableWatch:
             self._note("lost", f"its child table {tables.unpublished} is not in its publication")
         elif tables.version != self._checked:
             self._check_partitions()
-            report_undone_changes(self._conn, self._names)
+            report_undone_changes(self._database)
             self._checked = tables.version
         else:
             return SlotStatus(*row[len(tables) :])
@@ -111,26 +105,26 @@ class TableWatch:
 
     def has_changed(self) -> bool:
         """Ask cheaply whether the tables differ from those of the last `check`."""
-        statement = self._names.statement("version_of_tables").encode()
-        return self._conn.execute(statement, prepare=True).fetchone() != (self._checked,)
+        statement = self._database.statement("version_of_tables").encode()
+        return self._database.conn.execute(statement, prepare=True).fetchone() != (self._checked,)
 
     def _check_partitions(self) -> None:
         """Rows that a table held when it was attached were never inserted into the journal."""
-        partitions = _partitions(self._conn, self._names)
+        partitions = self._database.execute("partitions").fetchall()
         for entry, is_new, name, bounds, attached, command, created_with in partitions:
             if not is_new:
                 continue
             values = {"xmin": attached, "cmin": command, "created_with": created_with}
-            statement = self._names.statement(
+            earlier_rows = self._database.execute(
                 "attached_with_rows",
                 oid=sql.Literal(entry.partition(":")[0]),
                 bounds=sql.SQL(bounds or "true"),
                 **{key: sql.Literal(value) for key, value in values.items()},
             )
-            if self._conn.execute(statement.encode()).fetchall():
+            if earlier_rows.fetchall():
                 self._note("lost", f"partition {name} held rows when it was attached")
                 return
         self._note("partitions", _entries(partitions))
 
     def _note(self, key: str, value: str) -> None:
-        commit_state(self._conn, self._names, {key: value})
+        self._database.commit_state({key: value})

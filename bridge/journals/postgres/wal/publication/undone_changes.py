@@ -7,14 +7,14 @@ SET LOGGED does. It does not show whether a row was written meanwhile, so the re
 import json
 import time
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from psycopg import Connection, sql
+from psycopg import sql
 
 from bridge.core.model.losses import LossCause
 from bridge.journals.ports.losses import UNDONE_KEY
 from bridge.journals.postgres.db.table_set import Member, members_of
-from bridge.journals.postgres.wal.slot import WalNames, commit_state, read_state
+from bridge.journals.postgres.wal.slot import WalDatabase
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 
@@ -47,47 +47,45 @@ class _Comparison(NamedTuple):
     rewritten: list[str]
 
 
-def versions_entry(conn: Connection[Any], names: WalNames) -> str:
+def versions_entry(database: WalDatabase) -> str:
     """Return the value for `VERSIONS_KEY` that accepts the tables as they are."""
-    members = members_of(conn, names.table) if names.table.is_pattern else ()
-    return json.dumps(_compare(conn, names, members, {}).versions)
+    members = members_of(database.conn, database.table) if database.table.is_pattern else ()
+    return json.dumps(_compare(database, members, {}).versions)
 
 
-def report_undone_changes(
-    conn: Connection[Any], names: WalNames, members: Sequence[Member] = ()
-) -> None:
+def report_undone_changes(database: WalDatabase, members: Sequence[Member] = ()) -> None:
     """Log and record such changes since the last call by any relay, or since the slot's creation.
 
     Args:
         members: the tables of a pattern.
     """
-    text = read_state(conn, names, VERSIONS_KEY)
+    text = database.read_state(VERSIONS_KEY)
     known = json.loads(text or "{}")
-    found = _compare(conn, names, members, known)
+    found = _compare(database, members, known)
     state = {VERSIONS_KEY: json.dumps(found.versions)}
     if text:  # a slot of 0.3.0 has no versions yet
-        journal = names.table.display_name
+        journal = database.table.display_name
         for table in found.rewritten:
             _log.info("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
         for table, hint in found.undone:
             report_loss(_log.error, LossCause.UNDONE, journal=journal, table=table, hint=hint)
             state[UNDONE_KEY] = str(time.time_ns() // 1_000_000)
     if found.versions != known or not text:
-        commit_state(conn, names, state)
+        database.commit_state(state)
 
 
 def _compare(
-    conn: Connection[Any], names: WalNames, members: Sequence[Member], known: Mapping[str, str]
+    database: WalDatabase, members: Sequence[Member], known: Mapping[str, str]
 ) -> _Comparison:
     found = _Comparison({}, [], [])
     oids = [one.oid for one in members]
-    for oid, key, version in conn.execute(names.statement("name_version").encode()):
+    for oid, key, version in database.execute("name_version"):
         oids.append(oid)
         found.versions[key] = version
         if known.get(key, version) != version:
-            found.undone.append((names.table.display_name, _RENAMED))
-    statement = names.on_trees("storage_versions", oids, is_pattern=sql.Literal(bool(members)))
-    for key, version, table, was_rewritten, is_like_set_logged in conn.execute(statement):
+            found.undone.append((database.table.display_name, _RENAMED))
+    storage = database.on_trees("storage_versions", oids, is_pattern=sql.Literal(bool(members)))
+    for key, version, table, was_rewritten, is_like_set_logged in storage:
         found.versions[key] = version
         if not was_rewritten or known.get(key) == version:
             continue

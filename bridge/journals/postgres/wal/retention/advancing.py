@@ -25,12 +25,10 @@ from bridge.journals.postgres.wal.retention.standby_wait import (
 from bridge.journals.postgres.wal.setup.seal import WalSeal
 from bridge.journals.postgres.wal.slot import (
     SlotStatus,
-    WalNames,
-    keep_alive,
+    WalDatabase,
     require_retained,
     require_slot,
     slot_name,
-    slot_status,
 )
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lazy_connection import LazyConnection
@@ -102,14 +100,14 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         if self._holder is not None and self._holder.is_alive:
             return
         self._let_go()
-        names, now = self._query_slot()
+        database, now = self._query_slot()
         if now.active and self._takes_over:  # only once, in case this relay has been replaced too
             with self._errors():
-                end_holder(self._connected(), names.slot)
+                end_holder(self._connected(), database.slot)
             now = self._when_free()
         self._takes_over = False
         if not (now.active or _is_backlog(now)) and self._has_spare_sender():
-            self._holder = SlotHolder(self._url, f"{self._label} slot", names.slot)
+            self._holder = SlotHolder(self._url, f"{self._label} slot", database.slot)
 
     def is_urgent(self) -> bool:
         """Return whether a standby waits for the slot to advance; `purge` then hurries."""
@@ -119,10 +117,10 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
 
     def checkpoint(self) -> PurgeCheckpoint | None:
         """Return a dummy: the slot itself is the checkpoint, and each advance is checked."""
-        names, now = self._query_slot()
+        database, now = self._query_slot()
         if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
-                keep_alive(self._connected(), names)
+                database.keep_alive()
         return PurgeCheckpoint("", "") if now.flushed > (now.confirmed or 0) else None
 
     def release(
@@ -138,7 +136,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
                 self._published_at.popleft()
 
     def purge(self) -> bool:
-        names, now = self._query_slot()
+        database, now = self._query_slot()
         lsn = max(self._published - self._kept, self._published_before(self._kept_s))
         hurries = self._wait.is_urgent and (now.retained or 0) <= _BACKLOG_BYTES
         if hurries:
@@ -153,11 +151,10 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
                 return False
             self._let_go()  # until the next `hold`
             self._when_free()
-        advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
         # Another relay may be holding or advancing it right now.
         with self._errors(), suppress(errors.ObjectInUse):
             for _ in range(_URGENT_PASSES if hurries else 1):
-                self._connected().execute(advance.encode())
+                database.execute("advance", lsn=sql.Literal(lsn_text(lsn)))
         return False
 
     def seal(self) -> WalSeal:
@@ -194,13 +191,12 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         with self._errors():
             return self._limit.allowed(self._connected(), lsn)
 
-    def _query_slot(self) -> tuple[WalNames, SlotStatus]:
+    def _query_slot(self) -> tuple[WalDatabase, SlotStatus]:
         with self._errors():
-            conn = self._connected()
-            names, slot = require_slot(conn, self._table)
-            now = slot_status(conn, names)
+            database, slot = require_slot(self._connected(), self._table)
+            now = database.slot_status()
         require_retained(self._table.display_name, slot, now, WalPosition(now.confirmed or 0))
-        return names, now
+        return database, now
 
     def _connect(self) -> Connection[TupleRow]:
         return connect(self._url, self._label)

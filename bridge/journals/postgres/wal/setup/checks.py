@@ -14,17 +14,7 @@ from bridge.journals.postgres.db.wal_functions import LOGICAL_HINT
 from bridge.journals.postgres.wal.publication.member_watch import check_renamed
 from bridge.journals.postgres.wal.publication.table_watch import tables_of
 from bridge.journals.postgres.wal.publication.unlisted_tables import check_unlisted
-from bridge.journals.postgres.wal.slot import (
-    SEALED_HINT,
-    SEALED_KEY,
-    WalNames,
-    damage,
-    read_state,
-    recorded,
-    remedy,
-    slot_name,
-    slot_status,
-)
+from bridge.journals.postgres.wal.slot import SEALED_HINT, SEALED_KEY, WalDatabase, damage, remedy
 from bridge.journals.shared.messages import SAMPLED_ENTITIES
 
 __all__ = ["check_log", "check_publisher", "check_replication", "check_server"]
@@ -51,50 +41,49 @@ _LOST = (
 
 def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check the server, and then the slot."""
-    names = WalNames(table, slot_name(conn, table))
+    database = WalDatabase(conn, table)
     yield from check_server(conn)
-    if found := tables_of(conn, names).problem(table.display_name):
+    if found := tables_of(database).problem(table.display_name):
         yield found
-    slot = recorded(conn, names)
+    slot = database.recorded_slot()
     if slot is None:
         yield error(
             f"no replication slot was created for {table.display_name}", "run `bridge init`"
         )
-    elif (why := damage(slot, now := slot_status(conn, names))) is not None:
+    elif (why := damage(slot, now := database.slot_status())) is not None:
         yield error(f"{table.display_name}: {why}", remedy(now))
-    elif read_state(conn, names, SEALED_KEY):  # the re-anchor that ends it must be able to read
+    elif database.read_state(SEALED_KEY):  # the re-anchor that ends it must be able to read
         what = f"{table.display_name} is sealed for an upgrade, and refuses new events"
         yield Finding("error", what, SEALED_HINT, stops_relay=False)
     else:
-        yield from _check_failover(conn, names)
+        yield from _check_failover(database)
         if table.numbers_events:
-            yield from check_renamed(conn, names)
-            yield from check_unlisted(conn, names)
+            yield from check_renamed(database)
+            yield from check_unlisted(database)
         else:
-            yield from _check_compaction(conn, table, names)
+            yield from _check_compaction(database)
 
 
-def _check_failover(conn: Connection, names: WalNames) -> Iterator[Finding]:
+def _check_failover(database: WalDatabase) -> Iterator[Finding]:
     """Warn that a promoted standby will not have the slot."""
-    match slot_status(conn, names).failover:
+    match database.slot_status().failover:
         case None:
             yield warning(
-                f"before PostgreSQL 17, standbys do not get the slot {names.slot}: {_LOST}",
+                f"before PostgreSQL 17, standbys do not get the slot {database.slot}: {_LOST}",
                 "upgrade, or have the cluster manager copy the slot (Patroni: a permanent slot); "
                 "ignore this if the server is never replaced by a standby",
             )
         case False:
-            yield warning(f"{names.slot} is not a failover slot: {_LOST}", "run `bridge init`")
+            yield warning(f"{database.slot} is not a failover slot: {_LOST}", "run `bridge init`")
 
 
-def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) -> Iterator[Finding]:
+def _check_compaction(database: WalDatabase) -> Iterator[Finding]:
     """Warn of events deleted before the slot was created; later ones still arrive from the WAL."""
-    statement = names.statement("cut_before", limit=sql.Literal(SAMPLED_ENTITIES))
-    row = conn.execute(statement.encode()).fetchone()
+    row = database.execute("cut_before", limit=sql.Literal(SAMPLED_ENTITIES)).fetchone()
     if row is not None:
         yield warning(
-            f"{table.display_name} was compacted before `bridge init` (entity {row[0]!r} started "
-            f"with event {row[1]}): the events deleted by then are not published",
+            f"{database.table.display_name} was compacted before `bridge init` (entity {row[0]!r} "
+            f"started with event {row[1]}): the events deleted by then are not published",
             "ignore this if no consumer needs them: events that are deleted later are still "
             "published, from the WAL",
         )

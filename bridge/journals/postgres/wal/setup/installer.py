@@ -17,7 +17,7 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
@@ -36,18 +36,9 @@ from bridge.journals.postgres.wal.setup.slot_creation import (
     removal_statements,
     slot_statements,
 )
-from bridge.journals.postgres.wal.slot import (
-    WalNames,
-    damage,
-    read_state,
-    recorded,
-    slot_name,
-    slot_status,
-    write_state,
-)
+from bridge.journals.postgres.wal.slot import WalDatabase, damage
 from bridge.journals.postgres.wal.stream.backlog import pending_rows
 from bridge.journals.postgres.wal.stream.conversion import LoggedKey
-from bridge.journals.postgres.wal.stream.parked_rows import count_deleted
 from bridge.journals.shared.log.gap import (
     LOG_GAP_KEY,
     UNREAD_KEY,
@@ -67,100 +58,100 @@ class WalInstaller(PostgresInstaller):
     """Installs for the reader that the table names."""
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        with self._with_slot(placed) as (conn, names):
+        with self._with_slot(placed) as database:
             base = install.plan_for(
-                conn, self._table, relay_role=relay_role, standbys=self._standbys
+                database.conn, self._table, relay_role=relay_role, standbys=self._standbys
             )
-            if _is_intact(conn, self._table, names):
-                slot = failover_statements(conn, names)
+            if _is_intact(database):
+                slot = failover_statements(database)
             else:
-                slot = slot_statements(conn, names)
-            return (*base, *_tables(names, relay_role), *slot)
+                slot = slot_statements(database)
+            return (*base, *_tables(database, relay_role), *slot)
 
     def install(self, relay_role: str | None) -> None:
         """Leave an intact slot alone. Any other gets a new publication and a new backfill."""
-        with self._with_slot(placed) as (conn, names):
-            self._require_replication(conn)
-            unfit = tables_of(conn, names).problem(self._table.display_name)
-            refuse([*check_server(conn), unfit])
-            refuse(check_publisher(conn, self._table))
-            if not _is_intact(conn, self._table, names):
+        with self._with_slot(placed) as database:
+            self._require_replication(database.conn)
+            unfit = tables_of(database).problem(self._table.display_name)
+            refuse([*check_server(database.conn), unfit])
+            refuse(check_publisher(database.conn, self._table))
+            if not _is_intact(database):
                 self._try_replication()
-            self._install(conn, relay_role)
-            for statement in _tables(names, relay_role):
-                conn.execute(statement.encode())
-            if is_intact := _is_intact(conn, self._table, names):
-                enable_failover(conn, self._url, names)
+            self._install(database.conn, relay_role)
+            for statement in _tables(database, relay_role):
+                database.conn.execute(statement.encode())
+            if is_intact := _is_intact(database):
+                enable_failover(database, self._url)
             else:
-                _record_gap(conn, names)
-                create_publication(conn, names)
+                _record_gap(database)
+                create_publication(database)
                 # First, because nothing else stops an older cursor on a slot that is kept.
-                conn.execute(names.statement("forget_witnesses").encode())
-                create_slot(conn, self._url, names, self._start)
-                for risk in check_unlisted(conn, names):
+                database.execute("forget_witnesses")
+                create_slot(database, self._url, self._start)
+                for risk in check_unlisted(database):
                     _log.warning("install_warning", what=risk.what, hint=risk.hint)
             if self._table.is_pattern:
-                accept_members(conn, self._table, names, is_new_slot=not is_intact)
+                accept_members(database, is_new_slot=not is_intact)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        with self._with_slot() as (_, names):
+        with self._with_slot() as database:
             rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
-            return (*removal_statements(names), *rest)
+            return (*removal_statements(database), *rest)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         """Drop the slot first, because it retains WAL."""
-        with self._with_slot() as (conn, names):
+        with self._with_slot() as database:
             if not drop_events:
-                _require_no_events(conn, self._table)
-            for statement in removal_statements(names):
-                conn.execute(statement.encode())
-            self._uninstall(conn, relay_role, drop_events=drop_events)
+                _require_no_events(database.conn, self._table)
+            for statement in removal_statements(database):
+                database.conn.execute(statement.encode())
+            self._uninstall(database.conn, relay_role, drop_events=drop_events)
 
     def inspect(self) -> Inspection:
-        with self._with_slot() as (conn, _):
-            self._require_replication(conn)
-            return self._inspect(conn)
+        with self._with_slot() as database:
+            self._require_replication(database.conn)
+            return self._inspect(database.conn)
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """Return 0: there is no trigger."""
         return 0
 
     def objects(self) -> Sequence[str]:
-        with self._with_slot() as (conn, names):
-            return catalog.objects(conn, self._table, self._table.own_schema_name, slot=names.slot)
+        with self._with_slot() as database:
+            return catalog.objects(
+                database.conn, self._table, self._table.own_schema_name, slot=database.slot
+            )
 
     def only_in_log(self, position: Position | None) -> int:
-        with self._with_slot() as (conn, names):
-            if not _is_intact(conn, self._table, names):
+        with self._with_slot() as database:
+            if not _is_intact(database):
                 return 0
-            retained = WalPosition(slot_status(conn, names).confirmed or 0)
+            retained = WalPosition(database.slot_status().confirmed or 0)
             start = max(position, retained) if isinstance(position, WalPosition) else retained
             blocks = pending_rows(self._url, "bridge install", self._table, start)
             if self._table.numbers_events:  # no row can be found by its number
                 return sum(map(len, blocks))
-            return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
+            return sum(_deleted(database.conn, self._table, keys) for keys in blocks if keys)
 
     def renew_backfill(self) -> None:
         """List the table again if the slot has advanced, and keep the witnesses."""
-        with self._with_slot() as (conn, names):
-            slot, now = recorded(conn, names), slot_status(conn, names)
+        with self._with_slot() as database:
+            slot, now = database.recorded_slot(), database.slot_status()
             if slot and (now.confirmed or 0) > slot.began and not self._table.numbers_events:
-                create_slot(conn, self._url, names, self._start)
+                create_slot(database, self._url, self._start)
 
     def deleted_from_backfill(self, after: int) -> int:
-        with self._with_slot() as (conn, _):
-            table = self._table
+        with self._with_slot() as database:
+            conn, table = database.conn, self._table
             is_listed = table.numbers_events and catalog.relation(conn, table.home, BEFORE_TABLE)
-            return count_deleted(conn, table, after) if is_listed else 0
+            return database.count_deleted(after) if is_listed else 0
 
     def log_gap(self, position: Position | None) -> str | None:
-        with self._with_slot() as (conn, names):
-            if catalog.relation(conn, self._table.home, STATE_TABLE) is None:
+        with self._with_slot() as database:
+            if (slot := database.installed_slot()) is None:
                 return None
-            if (slot := recorded(conn, names)) is None:
-                return None
-            now = slot_status(conn, names)
-            if (why := read_state(conn, names, LOG_GAP_KEY)) or now.is_sealed:
+            now = database.slot_status()
+            if (why := database.read_state(LOG_GAP_KEY)) or now.is_sealed:
                 return why or None
             if why := damage(slot, now):
                 return why
@@ -169,23 +160,23 @@ class WalInstaller(PostgresInstaller):
         return None
 
     def accept_log_gap(self) -> None:
-        with self._with_slot() as (conn, names):
-            if read_state(conn, names, LOG_GAP_KEY):
-                write_state(conn, names, LOG_GAP_KEY, "")
+        with self._with_slot() as database:
+            if database.read_state(LOG_GAP_KEY):
+                database.write_state(LOG_GAP_KEY, "")
 
     def start_record(self) -> StartRecord:
-        with self._with_slot() as (conn, names):
-            state = _state_of(conn, names)
-            slot, now = recorded(conn, names), slot_status(conn, names)
+        with self._with_slot() as database:
+            state = _state_of(database)
+            slot, now = database.recorded_slot(), database.slot_status()
         record = log_start_record(state, state.get(LOG_GAP_KEY))
         has_backfill = slot is not None and (now.confirmed or 0) <= slot.began
         return record if has_backfill else replace(record, has_unknown_age=False)
 
     def relist_rows(self, _position: Position | None, used: int, /) -> None:
         """Implement `RelistsRows`."""
-        with self._with_slot() as (conn, names):
-            if _is_intact(conn, self._table, names):
-                relist_rows(conn, self._url, names, self._start, used)
+        with self._with_slot() as database:
+            if _is_intact(database):
+                relist_rows(database, self._url, self._start, used)
 
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""
@@ -198,32 +189,32 @@ class WalInstaller(PostgresInstaller):
     @contextmanager
     def _with_slot(
         self, locate: Callable[[Connection[TupleRow], JournalTable], JournalTable] = located
-    ) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
+    ) -> Iterator[WalDatabase]:
         with self._connection() as conn:
             self._table = locate(conn, self._table)
-            yield conn, WalNames(self._table, slot_name(conn, self._table))
+            yield WalDatabase(conn, self._table)
 
 
-def _record_gap(conn: Connection[TupleRow], names: WalNames) -> None:
+def _record_gap(database: WalDatabase) -> None:
     """Record why the slot is replaced. `WalSeal` knows whether a seal has left a gap."""
-    slot, now = recorded(conn, names), slot_status(conn, names)
+    slot, now = database.recorded_slot(), database.slot_status()
     if slot is not None and not now.is_sealed and (why := damage(slot, now)):
-        warn_of_gap(names.table.display_name, why)
-        state = _state_of(conn, names)
+        warn_of_gap(database.table.display_name, why)
+        state = _state_of(database)
         if not state.get(LOG_GAP_KEY):
-            write_state(conn, names, UNREAD_KEY, unread_flag(state))
-        write_state(conn, names, LOG_GAP_KEY, why)
+            database.write_state(UNREAD_KEY, unread_flag(state))
+        database.write_state(LOG_GAP_KEY, why)
 
 
-def _state_of(conn: Connection[TupleRow], names: WalNames) -> dict[str, str]:
-    return dict(conn.execute(names.statement("all_noted").encode()).fetchall())
+def _state_of(database: WalDatabase) -> dict[str, str]:
+    return dict(database.execute("all_noted").fetchall())
 
 
-def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:
-    create = names.statement("create_before")
+def _tables(database: WalDatabase, relay_role: str | None) -> tuple[str, ...]:
+    create = database.statement("create_before")
     if relay_role is None:
         return (create,)
-    return (create, names.statement("grant_before", role=sql.Identifier(relay_role)))
+    return (create, database.statement("grant_before", role=sql.Identifier(relay_role)))
 
 
 def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
@@ -242,9 +233,7 @@ def _deleted(conn: Connection[TupleRow], table: JournalTable, keys: Sequence[Log
     return int(count)
 
 
-def _is_intact(conn: Connection[TupleRow], table: JournalTable, names: WalNames) -> bool:
+def _is_intact(database: WalDatabase) -> bool:
     """Return whether the slot can deliver everything that was written since its creation."""
-    if catalog.relation(conn, table.home, STATE_TABLE) is None:
-        return False
-    slot = recorded(conn, names)
-    return slot is not None and damage(slot, slot_status(conn, names)) is None
+    slot = database.installed_slot()
+    return slot is not None and damage(slot, database.slot_status()) is None

@@ -6,14 +6,13 @@ the function makes `pg_upgrade` fail across version 17, which gave it another ar
 
 from collections.abc import Collection
 from shlex import quote
-from typing import Any
 
-from psycopg import Connection, sql
+from psycopg import sql
 
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.postgres.db.connection import is_pooled
 from bridge.journals.postgres.db.statements import compose, load
-from bridge.journals.postgres.wal.slot import WalNames
+from bridge.journals.postgres.wal.slot import WalDatabase
 from bridge.retry import attempts
 
 __all__ = ["Lockout", "lockout_statement"]
@@ -25,10 +24,10 @@ _ENDING_S = 2.0
 """How long a session may take to end after its client has gone, or to finish its login."""
 
 
-def lockout_statement(names: WalNames, name: str) -> str:
+def lockout_statement(database: WalDatabase, name: str) -> str:
     """Return a statement of `message_seal.sql` for a journal."""
     parts = {part: sql.SQL(compose(_FILE, part)) for part in ("markers", "grants")}
-    return compose(_FILE, name, seal=sql.Literal(names.seal), **parts)
+    return compose(_FILE, name, seal=sql.Literal(database.seal), **parts)
 
 
 class Lockout:
@@ -38,16 +37,16 @@ class Lockout:
         accepted: the roles that the operator knows to write no message.
     """
 
-    def __init__(self, conn: Connection[Any], names: WalNames, accepted: Collection[str]) -> None:
-        self._conn = conn
-        self._names = names
+    def __init__(self, database: WalDatabase, accepted: Collection[str]) -> None:
+        self._conn = database.conn
+        self._database = database
         self._accepted = accepted
-        self._journal = f"journal {names.table.display_name}"
+        self._journal = f"journal {database.table.display_name}"
 
     def gap(self) -> str | None:
         """Return why a writer may get in; None if the lockout is in place."""
         if not self._is_marked():
-            return f"its database lacks the schema {self._names.seal}"
+            return f"its database lacks the schema {self._database.seal}"
         if roles := self._unaccepted():
             return f"the roles {', '.join(roles)} can connect to its database"
         return None
@@ -79,12 +78,12 @@ class Lockout:
     def lift(self) -> bool:
         """Restore the grants, unless another journal is sealed; return whether this one was."""
         if is_marked := self._is_marked():
-            self._conn.execute(lockout_statement(self._names, "let_in").encode())
+            self._conn.execute(lockout_statement(self._database, "let_in").encode())
         return is_marked
 
     def _lock_out(self) -> list[str]:
         """Return the roles that can still connect."""
-        self._conn.execute(lockout_statement(self._names, "lock_out").encode())
+        self._conn.execute(lockout_statement(self._database, "lock_out").encode())
         if roles := self._unaccepted():
             flags = " ".join(f"--accept-loss-from {quote(one)}" for one in self._admitted())
             raise OperatorError(
@@ -112,7 +111,7 @@ class Lockout:
         )
 
     def _is_marked(self) -> bool:
-        statement = lockout_statement(self._names, "is_marked")
+        statement = lockout_statement(self._database, "is_marked")
         return bool(self._conn.execute(statement.encode()).fetchall())
 
     def _admitted(self) -> list[str]:

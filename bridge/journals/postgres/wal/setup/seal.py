@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import asdict, dataclass
 
-from psycopg import Connection, sql
+from psycopg import sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor
@@ -27,23 +27,13 @@ from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.wal.setup.message_seal import Lockout
 from bridge.journals.postgres.wal.setup.slot_creation import drop_slot
-from bridge.journals.postgres.wal.slot import (
-    SEALED_KEY,
-    WalNames,
-    damage,
-    read_state,
-    require_slot,
-    slot_status,
-    write_state,
-)
+from bridge.journals.postgres.wal.slot import SEALED_KEY, WalDatabase, damage, require_slot
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 
 __all__ = ["WalSeal"]
 
 _LABEL = "bridge install"
-
-_Conn = Connection[TupleRow]
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,14 +54,13 @@ class _Record:
 class _Constraints:
     """The guard of tables: a CHECK constraint that no row passes. See `Lockout` for the methods."""
 
-    def __init__(self, conn: _Conn, names: WalNames) -> None:
-        self._conn = conn
-        self._names = names
+    def __init__(self, database: WalDatabase) -> None:
+        self._database = database
         self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def gap(self) -> str | None:
         if unsealed := self._unsealed():
-            return f"table {unsealed[0].as_string(None)} lacks the constraint {self._names.seal}"
+            return f"table {unsealed[0].as_string(None)} lacks the constraint {self._database.seal}"
         return None
 
     def check(self) -> None:
@@ -79,26 +68,26 @@ class _Constraints:
 
     def apply(self) -> None:
         for table in self._unsealed():  # the lock waits for the writers' open transactions
-            self._alter(self._names.statement("seal", member=table))
+            self._alter(self._database.statement("seal", member=table))
 
     def lift(self) -> bool:
         if is_sealed := bool(self._sealed()):
-            self._alter(self._names.statement("unseal"))
+            self._alter(self._database.statement("unseal"))
         return is_sealed
 
     def _sealed(self) -> set[TupleRow]:
-        return set(self._conn.execute(self._names.statement("sealed").encode()))
+        return set(self._database.execute("sealed"))
 
     def _unsealed(self) -> list[sql.Identifier]:
-        table = self._names.table
+        table = self._database.table
         tables = [(table.schema, table.table)]
         if table.is_pattern:
-            tables = [(one.schema, one.name) for one in members_of(self._conn, table)]
+            tables = [(one.schema, one.name) for one in members_of(self._database.conn, table)]
         sealed = self._sealed()
         return [sql.Identifier(*one) for one in tables if one not in sealed]
 
     def _alter(self, statement: str) -> None:
-        execute(self._conn, self._names.table, [transaction([statement])], self._retry)
+        execute(self._database.conn, self._database.table, [transaction([statement])], self._retry)
 
 
 class WalSeal:
@@ -116,34 +105,35 @@ class WalSeal:
         accepted: Collection[str] = (),
     ) -> None:
         fingerprints = set(map(_fingerprint, cursors))
-        with self._connection() as (conn, names):
-            record = _record(conn, names)
+        with self._connection() as database:
+            record = _record(database)
             if (
                 record is None
                 or record.last_numbers.keys() != fingerprints
-                or self._guard(conn, names, record.accepted).gap()
+                or self._guard(database, record.accepted).gap()
             ):
-                guard = self._guard(conn, names, accepted)
+                guard = self._guard(database, accepted)
                 for cursor in cursors:  # so that the usual refusals fail no writer
                     end_of(cursor)
                 guard.check()
-                write_state(conn, names, SEALED_KEY, "")
+                database.write_state(SEALED_KEY, "")
                 try:
                     guard.apply()
                     numbers = {_fingerprint(one): last_number(end_of(one)) for one in cursors}
                 except (OperatorError, SetupError):
                     guard.lift()
                     raise
-                record = _Record(require_slot(conn, self._table)[1].began, numbers, [*accepted])
-                write_state(conn, names, SEALED_KEY, json.dumps(asdict(record)))
-            drop_slot(conn, names)
+                _, slot = require_slot(database.conn, self._table)
+                record = _Record(slot.began, numbers, [*accepted])
+                database.write_state(SEALED_KEY, json.dumps(asdict(record)))
+            drop_slot(database)
 
     def new_positions(self, cursors: Sequence[Cursor]) -> Mapping[int, Position] | None:
-        with self._connection() as (conn, names):
-            if (record := _record(conn, names)) is None:
+        with self._connection() as database:
+            if (record := _record(database)) is None:
                 return None
-            _, slot = require_slot(conn, self._table)
-            if damage(slot, slot_status(conn, names)) is not None:
+            _, slot = require_slot(database.conn, self._table)
+            if damage(slot, database.slot_status()) is not None:
                 raise OperatorError(
                     f"journal {self._table.display_name} is sealed, and has no replication slot",
                     "run `bridge init`, then this command again",
@@ -156,7 +146,7 @@ class WalSeal:
                 for one in cursors
                 if (number := record.last_numbers.get(_fingerprint(one))) is not None
             }
-            if sealed and (gap := self._guard(conn, names, record.accepted).gap()):
+            if sealed and (gap := self._guard(database, record.accepted).gap()):
                 raise OperatorError(
                     f"journal {self._table.display_name}: {gap}, so it may have had events that no "
                     "relay has read",
@@ -167,36 +157,34 @@ class WalSeal:
             return sealed
 
     def accepted(self) -> Sequence[str]:
-        with self._connection() as (conn, names):
-            record = _record(conn, names)
+        with self._connection() as database:
+            record = _record(database)
         return record.accepted if record and self._table.message_prefix else ()
 
     def lift(self) -> bool:
-        with self._connection() as (conn, names):
-            was_sealed = self._guard(conn, names, ()).lift()
-            if _record(conn, names) is not None:
-                write_state(conn, names, SEALED_KEY, "")
+        with self._connection() as database:
+            was_sealed = self._guard(database, ()).lift()
+            if _record(database) is not None:
+                database.write_state(SEALED_KEY, "")
             return was_sealed
 
-    def _guard(
-        self, conn: _Conn, names: WalNames, accepted: Collection[str]
-    ) -> Lockout | _Constraints:
+    def _guard(self, database: WalDatabase, accepted: Collection[str]) -> Lockout | _Constraints:
         if self._table.message_prefix:
-            return Lockout(conn, names, accepted)
-        return _Constraints(conn, names)
+            return Lockout(database, accepted)
+        return _Constraints(database)
 
     @contextmanager
-    def _connection(self) -> Iterator[tuple[_Conn, WalNames]]:
+    def _connection(self) -> Iterator[WalDatabase]:
         with (
             closing(connect(self._url, _LABEL)) as conn,
             database_errors(f"the seal of journal {self._table.display_name}"),
         ):
             self._table = self._state.locate(conn)
-            yield conn, require_slot(conn, self._table)[0]
+            yield require_slot(conn, self._table)[0]
 
 
-def _record(conn: _Conn, names: WalNames) -> _Record | None:
-    text = read_state(conn, names, SEALED_KEY)
+def _record(database: WalDatabase) -> _Record | None:
+    text = database.read_state(SEALED_KEY)
     return _Record(**json.loads(text)) if text else None
 
 

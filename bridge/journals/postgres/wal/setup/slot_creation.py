@@ -8,35 +8,22 @@ import time
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 import psycopg
-from psycopg import Connection, Rollback, sql
+from psycopg import Rollback, sql
 
 from bridge.core.model.positions import WalPosition
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import MARKS_KEY
-from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn, lsn_text
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import STATE_TABLE
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.wal.publication.table_watch import partitions_entry
 from bridge.journals.postgres.wal.publication.undone_changes import VERSIONS_KEY, versions_entry
 from bridge.journals.postgres.wal.publication.unlisted_tables import record_unlisted
 from bridge.journals.postgres.wal.setup.message_seal import lockout_statement
-from bridge.journals.postgres.wal.slot import (
-    PUBLICATION_KEY,
-    Slot,
-    WalNames,
-    numbering_of,
-    read_state,
-    recorded,
-    require_slot,
-    slot_status,
-    write_state,
-)
+from bridge.journals.postgres.wal.slot import PUBLICATION_KEY, Slot, WalDatabase, require_slot
 from bridge.journals.postgres.wal.stream.backlog import pending_digests, pending_rows
 from bridge.journals.postgres.wal.stream.connection import NoPublicationError
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError
@@ -76,56 +63,56 @@ OVERTAKEN_KEY = "overtaken_before"
 """In `bridge_state`: the backfill may be newer than events that were committed before this LSN."""
 
 
-def slot_statements(conn: Connection[Any], names: WalNames) -> tuple[str, ...]:
+def slot_statements(database: WalDatabase) -> tuple[str, ...]:
     """Return the statements that `create_publication` and `create_slot` execute."""
-    creation = _creation(conn, names)
+    creation = _creation(database)
     drops = () if creation == _KEEP else _DROP
-    first = tuple(map(names.statement, (*_PUBLICATION, *drops, creation, "forget_before")))
-    if not names.table.numbers_events:
-        return (*first, names.statement("note_before"))
-    rows = sql.SQL(names.statement("backfill_rows", floor=sql.SQL("$2")))
-    return (*first, names.statement("number_before", base=sql.SQL("$1"), rows=rows))
+    first = tuple(map(database.statement, (*_PUBLICATION, *drops, creation, "forget_before")))
+    if not database.table.numbers_events:
+        return (*first, database.statement("note_before"))
+    rows = sql.SQL(database.statement("backfill_rows", floor=sql.SQL("$2")))
+    return (*first, database.statement("number_before", base=sql.SQL("$1"), rows=rows))
 
 
-def removal_statements(names: WalNames) -> tuple[str, ...]:
+def removal_statements(database: WalDatabase) -> tuple[str, ...]:
     """Return the statements that drop everything that those two create, and a seal."""
-    drops = map(names.statement, (*_DROP, "drop_publication", "drop_before"))
-    if names.table.message_prefix:
-        return (*drops, lockout_statement(names, "let_in"))
-    return (*drops, names.statement("unseal"))
+    drops = map(database.statement, (*_DROP, "drop_publication", "drop_before"))
+    if database.table.message_prefix:
+        return (*drops, lockout_statement(database, "let_in"))
+    return (*drops, database.statement("unseal"))
 
 
-def create_publication(conn: Connection[Any], names: WalNames) -> None:
+def create_publication(database: WalDatabase) -> None:
     """Recreate the publication, which must precede the slot; the role must own the table."""
-    with conn.transaction():  # no slot can be read past a row that was written without it
+    with database.conn.transaction():  # no slot can be read past a row that was written without it
         for statement in _PUBLICATION:
-            conn.execute(names.statement(statement).encode())
+            database.execute(statement)
 
 
-def drop_slot(conn: Connection[Any], names: WalNames) -> None:
+def drop_slot(database: WalDatabase) -> None:
     """Drop the slot if it exists, even if a relay holds it."""
     for statement in _DROP:
-        conn.execute(names.statement(statement).encode())
+        database.execute(statement)
 
 
-def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) -> Slot:
+def create_slot(database: WalDatabase, url: str, start: str) -> Slot:
     """List a new backfill, and create the slot unless it can be read; writers are not blocked.
 
     Args:
-        conn: autocommit connection; its role may replicate.
+        database: on an autocommit connection whose role may replicate.
         start: decides which events without sequence numbers are in the backfill.
 
     Raises:
         SetupError: a transaction that was open did not end in time.
     """
-    if (creation := _creation(conn, names)) != _KEEP:
-        drop_slot(conn, names)
-    partitions = partitions_entry(conn, names)  # the slot's snapshot sees at least their rows
-    versions = versions_entry(conn, names)
+    if (creation := _creation(database)) != _KEEP:
+        drop_slot(database)
+    partitions = partitions_entry(database)  # the slot's snapshot sees at least their rows
+    versions = versions_entry(database)
     with closing(connect(url, "bridge install", replication=True)) as walsender:
         walsender.execute(f"SET lock_timeout = '{OPEN_TRANSACTION_TIMEOUT_S}s'")
         try:
-            created = walsender.execute(names.statement(creation).encode()).fetchone()
+            created = walsender.execute(database.statement(creation).encode()).fetchone()
         except psycopg.errors.LockNotAvailable as e:
             raise SetupError(
                 "a replication slot begins only when each transaction that is open in the server "
@@ -138,31 +125,31 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) ->
             raise SetupError("PostgreSQL created no replication slot", "try again")
         _, consistent_point, snapshot, *_ = created
         try:
-            numbering = _note_before(conn, names, snapshot, start)
+            numbering = _note_before(database, snapshot, start)
             walsender.close()  # frees a temporary slot
             listed_at = lsn(consistent_point)
-            began = resume_slot(conn, url, names, listed_at) if creation == _KEEP else listed_at
-            has_backfill = conn.execute(names.statement("has_backfill").encode()).rowcount
-            now = slot_status(conn, names)
-            slot = Slot(names.slot, began, now.publication or "")
-            with conn.transaction():
-                write_state(conn, names, "slot", slot.text)
-                write_state(conn, names, PUBLICATION_KEY, now.version or "")
+            began = resume_slot(database, url, listed_at) if creation == _KEEP else listed_at
+            has_backfill = database.execute("has_backfill").rowcount
+            now = database.slot_status()
+            slot = Slot(database.slot, began, now.publication or "")
+            with database.conn.transaction():
+                database.write_state("slot", slot.text)
+                database.write_state(PUBLICATION_KEY, now.version or "")
                 if numbering is not None:
-                    write_state(conn, names, NUMBERING_KEY, numbering.text)
-                write_state(conn, names, OVERTAKEN_KEY, str(listed_at if has_backfill else 0))
-                write_state(conn, names, "partitions", partitions)
-                write_state(conn, names, VERSIONS_KEY, versions)
-                conn.execute(names.statement("forget_lost").encode())
+                    database.write_state(NUMBERING_KEY, numbering.text)
+                database.write_state(OVERTAKEN_KEY, str(listed_at if has_backfill else 0))
+                database.write_state("partitions", partitions)
+                database.write_state(VERSIONS_KEY, versions)
+                database.execute("forget_lost")
         except BaseException:
-            conn.rollback()
+            database.conn.rollback()
             if creation != _KEEP:
-                conn.execute(names.statement("drop_slot").encode())  # it would retain WAL forever
+                database.execute("drop_slot")  # it would retain WAL forever
             raise
     return slot
 
 
-def relist_rows(conn: Connection[Any], url: str, names: WalNames, start: str, used: int) -> None:
+def relist_rows(database: WalDatabase, url: str, start: str, used: int) -> None:
     """If the slot has advanced, move the boundary between the backfill and the stream to there.
 
     The backfill gets the rows of a snapshot, except those that the stream has: it is read after the
@@ -170,100 +157,98 @@ def relist_rows(conn: Connection[Any], url: str, names: WalNames, start: str, us
 
     It gets new sequence numbers. So this is also done if a restored database would repeat `used`.
     """
-    slot, confirmed = require_slot(conn, names.table)[1], slot_status(conn, names).confirmed or 0
-    earlier = numbering_of(conn, names)
+    _, slot = require_slot(database.conn, database.table)
+    confirmed = database.slot_status().confirmed or 0
+    earlier = database.numbering()
     if earlier is None or earlier.start != start:
         return
-    if used <= earlier.last and (confirmed <= slot.began or not names.table.tables):
+    if used <= earlier.last and (confirmed <= slot.began or not database.table.tables):
         return
-    conn.execute(names.statement("begin_as_of").encode())
+    database.execute("begin_as_of")
     for statement in ("unfiltered", "forget_backfill"):
-        conn.execute(names.statement(statement).encode())
-    numbering = _number_before(conn, names, start)
-    for keys in pending_digests(url, names.table, WalPosition(confirmed)):
-        conn.execute(names.statement("forget_logged", keys=sql.Literal(keys)).encode())
-    write_state(conn, names, "slot", replace(slot, began=confirmed).text)
-    write_state(conn, names, NUMBERING_KEY, numbering.text)
-    conn.execute("COMMIT")
+        database.execute(statement)
+    numbering = _number_before(database, start)
+    for keys in pending_digests(url, database.table, WalPosition(confirmed)):
+        database.execute("forget_logged", keys=sql.Literal(keys))
+    database.write_state("slot", replace(slot, began=confirmed).text)
+    database.write_state(NUMBERING_KEY, numbering.text)
+    database.conn.execute("COMMIT")
 
 
-def failover_statements(conn: Connection[Any], names: WalNames) -> tuple[str, ...]:
+def failover_statements(database: WalDatabase) -> tuple[str, ...]:
     """Return the statements that `enable_failover` executes."""
-    if slot_status(conn, names).failover is not False:
+    if database.slot_status().failover is not False:
         return ()
-    return names.statement("free_slot"), names.statement("enable_failover")
+    return database.statement("free_slot"), database.statement("enable_failover")
 
 
-def enable_failover(conn: Connection[Any], url: str, names: WalNames) -> None:
+def enable_failover(database: WalDatabase, url: str) -> None:
     """Make an existing slot a failover slot, if the server has those; it keeps its position."""
-    if statements := failover_statements(conn, names):
+    if statements := failover_statements(database):
         with closing(connect(url, "bridge install", replication=True)) as walsender:
             for statement in statements:
                 walsender.execute(statement.encode())
 
 
-def _creation(conn: Connection[Any], names: WalNames) -> str:
-    is_recorded = catalog.relation(conn, names.table.home, STATE_TABLE) and recorded(conn, names)
-    if is_recorded and slot_status(conn, names).kept not in (None, "lost"):
+def _creation(database: WalDatabase) -> str:
+    if database.installed_slot() and database.slot_status().kept not in (None, "lost"):
         return _KEEP
-    return "create_failover_slot" if conn.info.server_version >= _FAILOVER_SLOTS else "create_slot"
+    has_failover = database.conn.info.server_version >= _FAILOVER_SLOTS
+    return "create_failover_slot" if has_failover else "create_slot"
 
 
-def _note_before(
-    conn: Connection[Any], names: WalNames, snapshot: str, start: str
-) -> Numbering | None:
-    conn.execute(names.statement("begin_as_of").encode())
-    conn.execute(names.statement("as_of", snapshot=sql.Literal(snapshot)).encode())
-    _await_commits(conn, names)
+def _note_before(database: WalDatabase, snapshot: str, start: str) -> Numbering | None:
+    database.execute("begin_as_of")
+    database.execute("as_of", snapshot=sql.Literal(snapshot))
+    _await_commits(database)
     for statement in ("unfiltered", "forget_before"):
-        conn.execute(names.statement(statement).encode())
-    numbering = _number_before(conn, names, start) if names.table.numbers_events else None
+        database.execute(statement)
+    numbering = _number_before(database, start) if database.table.numbers_events else None
     if numbering is None:
-        conn.execute(names.statement("note_before").encode())
-    conn.execute("COMMIT")
+        database.execute("note_before")
+    database.conn.execute("COMMIT")
     return numbering
 
 
-def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Numbering:
+def _number_before(database: WalDatabase, start: str) -> Numbering:
     """Number the backfill. With ``start: now``, it is what may be newer than the first slot."""
-    [(base,)] = conn.execute(names.statement("clock_us").encode())
+    [(base,)] = database.execute("clock_us")
     listing = plan_listing(
         start,
-        numbering_of(conn, names),
-        OldRows.parse(read_state(conn, names, OLD_ROWS_KEY)),
-        partial(_highest, conn, names),
-        partial(_summed, conn, names),
+        database.numbering(),
+        OldRows.parse(database.read_state(OLD_ROWS_KEY)),
+        partial(_highest, database),
+        partial(_summed, database),
     )
-    write_state(conn, names, OLD_ROWS_KEY, listing.old.text)
+    database.write_state(OLD_ROWS_KEY, listing.old.text)
     if listing.is_empty:
         return Numbering(start, base, listing.floor)
-    if names.table.is_pattern:
-        record_unlisted(conn, names)
-    newest = sent_up_to(parse_note(read_state(conn, names, MARKS_KEY)), names.table.layout)
-    stored = stored_source(names.table, "xmin", "cmin", sent_up_to=listing.marked_above(newest))
+    if database.table.is_pattern:
+        record_unlisted(database)
+    newest = sent_up_to(parse_note(database.read_state(MARKS_KEY)), database.table.layout)
+    stored = stored_source(database.table, "xmin", "cmin", sent_up_to=listing.marked_above(newest))
     floor = sql.Literal(listing.above)
-    rows = sql.SQL(names.statement("backfill_rows", stored=stored, floor=floor))
-    statement = names.statement("number_before", base=sql.Literal(base), rows=rows)
-    count = conn.execute(statement.encode()).rowcount
+    rows = sql.SQL(database.statement("backfill_rows", stored=stored, floor=floor))
+    count = database.execute("number_before", base=sql.Literal(base), rows=rows).rowcount
     without_order = compose("state", "without_order", journal=rows)
-    if count > 1 and conn.execute(without_order.encode()).rowcount:
-        _log.warning("backfill_order_unknown", table=names.table.display_name)
-    listed_by = digested_columns(names.table.layout) if count else None
+    if count > 1 and database.conn.execute(without_order.encode()).rowcount:
+        _log.warning("backfill_order_unknown", table=database.table.display_name)
+    listed_by = digested_columns(database.table.layout) if count else None
     return Numbering(start, base + count, listing.floor, listed_by)
 
 
-def _highest(conn: Connection[Any], names: WalNames) -> int | None:
-    [(highest,)] = conn.execute(names.statement("floor").encode())
+def _highest(database: WalDatabase) -> int | None:
+    [(highest,)] = database.execute("floor")
     return None if highest is None else int(highest)
 
 
-def _summed(conn: Connection[Any], names: WalNames, floor: int) -> tuple[int, int]:
+def _summed(database: WalDatabase, floor: int) -> tuple[int, int]:
     bounds = {"floor": sql.Literal(floor), "limit": sql.Literal(MAX_SUMMED_ROWS)}
-    [(count, total)] = conn.execute(names.statement("sum_old_rows", **bounds).encode())
+    [(count, total)] = database.execute("sum_old_rows", **bounds)
     return int(count), int(total)
 
 
-def _await_commits(conn: Connection[Any], names: WalNames) -> None:
+def _await_commits(database: WalDatabase) -> None:
     """Wait until every transaction that the snapshot sees as committed is visible to all sessions.
 
     A slot's snapshot is built from the WAL, which has a commit before the rest of the server knows
@@ -272,7 +257,7 @@ def _await_commits(conn: Connection[Any], names: WalNames) -> None:
     logical decoding", pgsql-hackers, January 2026).
     """
     deadline = time.monotonic() + OPEN_TRANSACTION_TIMEOUT_S
-    while waiting := conn.execute(names.statement("committing").encode()).fetchone():
+    while waiting := database.execute("committing").fetchone():
         if time.monotonic() > deadline:
             raise SetupError(
                 f"transaction {waiting[0]} is committed, but did not end within "
@@ -280,23 +265,23 @@ def _await_commits(conn: Connection[Any], names: WalNames) -> None:
                 _END_IT,
                 code="transaction-blocks",
             )
-        conn.execute("SELECT pg_sleep(0.05)")  # in the server, where a stop can cancel it
+        database.conn.execute("SELECT pg_sleep(0.05)")  # in the server, where a stop can cancel it
 
 
-def resume_slot(conn: Connection[Any], url: str, names: WalNames, listed_at: int) -> int:
+def resume_slot(database: WalDatabase, url: str, listed_at: int) -> int:
     """Return the stream's first LSN, given that of the snapshot which `bridge_before` lists.
 
     The table cannot replace events whose rows were deleted. If the slot has any, it is read again.
     """
-    start, table = WalPosition(slot_status(conn, names).confirmed or 0), names.table
+    start, table = WalPosition(database.slot_status().confirmed or 0), database.table
     deleted = 0
     # WAL that cannot be decoded is skipped only as a part of a gap that is reported.
-    skipped = (NoPublicationError, UnfitRowsError) if read_state(conn, names, LOG_GAP_KEY) else ()
-    with suppress(*skipped), conn.transaction():
+    skipped = (NoPublicationError, UnfitRowsError) if database.read_state(LOG_GAP_KEY) else ()
+    with suppress(*skipped), database.conn.transaction():
         if table.numbers_events:
             for keys in pending_digests(url, table, start, listed_at):
-                forget = names.statement("forget_logged", keys=sql.Literal(keys))
-                deleted += len(keys) - conn.execute(forget.encode()).rowcount
+                listed = database.execute("forget_logged", keys=sql.Literal(keys)).rowcount
+                deleted += len(keys) - listed
         else:
             for rows in pending_rows(url, "bridge install", table, start, listed_at):
                 deleted += sum(not row.is_backfill for row in rows)
@@ -304,5 +289,5 @@ def resume_slot(conn: Connection[Any], url: str, names: WalNames, listed_at: int
             raise Rollback
         return start.lsn
     for name in ("free_slot", "advance"):
-        conn.execute(names.statement(name, lsn=sql.Literal(lsn_text(listed_at))).encode())
+        database.execute(name, lsn=sql.Literal(lsn_text(listed_at)))
     return listed_at

@@ -14,7 +14,7 @@ from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.slot import require_retained, require_slot, slot_status
+from bridge.journals.postgres.wal.slot import require_retained, require_slot
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.conversion import LoggedKey, WalRowConverter
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
@@ -66,29 +66,29 @@ def _pending(
         closing(connect(url, label)) as conn,
     ):
         table = located(conn, table)
-        names, slot = require_slot(conn, table)
+        database, slot = require_slot(conn, table)
         start = position if isinstance(position, WalPosition) else WalPosition(slot.began)
         if before is None:
-            require_retained(table.display_name, slot, slot_status(conn, names), start)
+            require_retained(table.display_name, slot, database.slot_status(), start)
         barrier = DurabilityBarrier(0)
         barrier.wait_for_current(conn)
-        until = slot_status(conn, names).flushed
+        until = database.slot_status().flushed
         messages = bool(table.message_prefix)
-        open_stream = partial(WalStream, url, label, names.slot, messages=messages)
-        schemas = SchemaNames(conn, names, open_stream)
+        open_stream = partial(WalStream, url, label, database.slot, messages=messages)
+        schemas = SchemaNames(database, open_stream)
         reader = WalReader(
             open_stream,
-            Decoder(conn, table, names, limits.event, schemas=schemas),
+            Decoder(database, limits.event, schemas=schemas),
             limits,
             lambda: barrier.wait_for_current(conn),
             keys_only=limits is _BLOCK,
         )
-        events = WalRowConverter(conn, table, names, ReadQueries(table, limits), limits)
+        events = WalRowConverter(database, ReadQueries(table, limits), limits)
         with closing(reader):
             reader.begin(start, start.lsn)
             # If the slot advanced before it was copied, the server has skipped rows silently.
             if before is None:
-                require_retained(table.display_name, slot, slot_status(conn, names), start)
+                require_retained(table.display_name, slot, database.slot_status(), start)
             reached = False
             while not reached:
                 rows, _, reached = reader.read(until)

@@ -13,7 +13,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from psycopg import Connection, errors, sql
+from psycopg import errors, sql
 
 from bridge.core.model.numbering import with_numbers
 from bridge.core.model.rows import JournalRow, RowKey
@@ -22,9 +22,8 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.byte_arrays import ByteArray, ByteArrayDumper
 from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
 from bridge.journals.postgres.db.statements import compose, parameter_safe
-from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import logged_source
-from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
 from bridge.journals.postgres.wal.stream.decoding import Types, WalRow
 from bridge.journals.shared.rows.page_builder import Content, take_page
 from bridge.journals.shared.rows.plain import LoggedColumns, PlainRows, PlainType
@@ -71,17 +70,10 @@ class WalRowConverter:
         queries: for the encoding of this database; see `ReadQueries.on`.
     """
 
-    def __init__(
-        self,
-        conn: Connection[Any],
-        table: JournalTable,
-        names: WalNames,
-        queries: ReadQueries,
-        limits: PageLimits,
-    ) -> None:
-        self._conn = conn
-        self._table = table
-        self._names = names
+    def __init__(self, database: WalDatabase, queries: ReadQueries, limits: PageLimits) -> None:
+        self._conn = conn = database.conn
+        self._table = table = database.table
+        self._database = database
         self._queries = queries
         self._limits = limits
         self._statements: dict[tuple[str, Types], bytes] = {}
@@ -201,7 +193,7 @@ class WalRowConverter:
     @cached_property
     def _has_backfill(self) -> bool:
         """Whether the table had rows at the slot's start. A new slot ends this session."""
-        return bool(self._conn.execute(self._names.statement("has_backfill").encode()).fetchall())
+        return bool(self._database.execute("has_backfill").fetchall())
 
     def _without_backfill(self, events: list[JournalRow]) -> list[JournalRow]:
         params = {
@@ -273,7 +265,7 @@ class WalRowConverter:
             f"journal {self._table.display_name}: {problem}",
             "make `columns` name them as they were until these rows are published. If that is "
             "impossible, give up the waiting events of deleted rows: drop the replication slot "
-            f"{self._names.slot}, then run `bridge init` and `bridge cursors reanchor`",
+            f"{self._database.slot}, then run `bridge init` and `bridge cursors reanchor`",
             code="log-unreadable",
         )
         error.problem = problem

@@ -8,14 +8,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from psycopg import Connection, sql
+from psycopg import sql
 
 from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.core.model.losses import LossCause
-from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import is_member_name, is_table_name
 from bridge.journals.postgres.wal.publication.member_watch import warn_of_renamed
-from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
 from bridge.journals.postgres.wal.stream.oversized_values import (
     TableLookup,
     placeholder,
@@ -127,9 +126,7 @@ class Decoder:
 
     def __init__(
         self,
-        conn: Connection[Any],
-        table: JournalTable,
-        names: WalNames,
+        database: WalDatabase,
         limits: EventLimits,
         *,
         keeps_rows: bool = False,
@@ -138,12 +135,12 @@ class Decoder:
     ) -> None:
         self._kept_bytes = 2 * (limits.payload_bytes + limits.metadata_bytes) + _KEY_BYTES
         self._keeps_rows = keeps_rows
-        self._schemas = schemas if table.is_pattern else None
+        self._schemas = schemas if database.table.is_pattern else None
         self._depend_on_schema: set[int] = set()  # oids of tables whose own name matches
         self._note_skipped = note_skipped
-        self._conn = conn
-        self._table = table
-        self._names = names
+        self._conn = conn = database.conn
+        self._table = table = database.table
+        self._database = database
         self._max_bytes = max(limits.payload_bytes, limits.metadata_bytes)
         self._columns = read_columns(table)
         layout = table.layout
@@ -218,7 +215,7 @@ class Decoder:
         ]
         found.size += sum(map(len, filter(None, found.abridged)))
         values = self._picked(plan, found.abridged)
-        found.stored = TableLookup(self._conn, self._table, relation, plan.types, values)
+        found.stored = TableLookup(self._database, relation, plan.types, values)
 
     def whole(self, row: WalRow) -> WholeRow | None:
         """Return all columns of a decoded row; None if they were not kept."""
@@ -241,7 +238,7 @@ class Decoder:
         values, types = self._picked(plan, row.values), plan.types
         left_out: dict[str, int] = {}
         if not isinstance(types, str):
-            stored = TableLookup(self._conn, self._table, relation, types, values)
+            stored = TableLookup(self._database, relation, types, values)
             types = self._fetch_withheld(stored, plan, values, left_out) or types
         left_out |= self._copy_within(values, plan, self._max_bytes)
         return WalRow(sort_key, types, values, left_out, size, row.committed_ms, relation)
@@ -311,10 +308,10 @@ class Decoder:
     def _plan(self, relation: RelationMessage) -> _Plan:
         logged = [name for name, _ in relation.columns]
         oids = ",".join(str(oid) for _, oid in relation.columns)
-        casts = self._names.statement("cast_types", oids=sql.Literal(f"{{{oids}}}"))
-        logged_types = [name for (name,) in self._conn.execute(casts.encode())]
-        statement = self._names.statement("attributes", oid=sql.Literal(relation.oid)).encode()
-        now = [_Attribute(*row) for row in self._conn.execute(statement)]
+        casts = self._database.execute("cast_types", oids=sql.Literal(f"{{{oids}}}"))
+        logged_types = [name for (name,) in casts]
+        attributes = self._database.execute("attributes", oid=sql.Literal(relation.oid))
+        now = [_Attribute(*row) for row in attributes]
         slots: list[int | None] = [None] * len(logged)
         types, problem = [], None
         computed = (SCHEMA, TABLE) if self._table.is_pattern else ()
@@ -374,7 +371,7 @@ class Decoder:
 
     def _is_journal(self, relation: RelationMessage) -> bool:
         """The slot may have rows of a table that was swapped out, or published by mistake."""
-        statement = self._names.statement("is_published", oid=sql.Literal(relation.oid))
+        statement = self._database.statement("is_published", oid=sql.Literal(relation.oid))
         had_its_name = table_name(relation) == f"{self._table.schema}.{self._table.table}"
         return had_its_name or bool(self._conn.execute(statement.encode()).fetchall())
 

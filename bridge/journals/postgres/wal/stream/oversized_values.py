@@ -5,13 +5,11 @@ A placeholder has the value's size and digest, so a replay publishes exactly wha
 
 from collections.abc import Sequence
 from hashlib import sha256
-from typing import Any
 
-from psycopg import Connection, DataError, ProgrammingError, sql
+from psycopg import DataError, ProgrammingError, sql
 
 from bridge.journals.postgres.db.statements import compose, parameter_safe
-from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.slot import read_columns
+from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
 from bridge.journals.postgres.wal.stream.pgoutput import RelationMessage
 
 __all__ = ["TableLookup", "placeholder", "withheld_size"]
@@ -40,13 +38,12 @@ class TableLookup:
 
     def __init__(
         self,
-        conn: Connection[Any],
-        table: JournalTable,
+        database: WalDatabase,
         relation: RelationMessage,
         types: Sequence[str],
         values: Sequence[bytes | None],
     ) -> None:
-        self._conn = conn
+        self._conn, table = database.conn, database.table
         self._columns = columns = read_columns(table)
         self._values = tuple(values)
         logged = (name.decode(errors="replace") for name in (relation.schema, relation.name))

@@ -6,18 +6,16 @@ and follows a renamed column. Each query has its own connection: the reader may 
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from typing import Any
 
-from psycopg import Connection, sql
+from psycopg import sql
 
 from bridge.core.model.rows import JournalRow, Original, original_of
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
-from bridge.journals.postgres.db.table_expressions import event_columns, journal_source
-from bridge.journals.postgres.wal.slot import WalNames, reader_of
+from bridge.journals.postgres.db.table_expressions import event_columns
+from bridge.journals.postgres.wal.slot import WalDatabase
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow, WholeRow
 from bridge.journals.postgres.wal.stream.pgoutput import RelationMessage
@@ -30,7 +28,7 @@ from bridge.journals.shared.log.parked_rows import (
     unfit,
 )
 
-__all__ = ["WalOriginals", "count_deleted", "logged_originals"]
+__all__ = ["WalOriginals", "logged_originals"]
 
 _FILE = "parked_rows"
 _FORMAT = "postgresql-1"
@@ -46,43 +44,24 @@ def logged_originals(
     return {number: _encoded(row) for number, row in rows.items() if row is not None}
 
 
-def count_deleted(conn: Connection[Any], table: JournalTable, after: int) -> int:
-    """Count the rows of the backfill with a number above `after` that it would not find."""
-    parts = {"source": journal_source(table), "after": sql.Literal(after)}
-    [(count,)] = conn.execute(compose(_FILE, "count_deleted", **_listing(table), **parts).encode())
-    return int(count)
-
-
-def _listing(table: JournalTable) -> dict[str, sql.Composable]:
-    app, journal = map(sql.Literal, reader_of(table))
-    return {"app": app, "journal": journal, "before": sql.Identifier(table.home, BEFORE_TABLE)}
-
-
 class WalOriginals:
     """The queries for the originals of one journal; any thread may use it."""
 
-    def __init__(self, url: str, label: str, names: WalNames, limits: PageLimits) -> None:
+    def __init__(self, url: str, label: str, database: WalDatabase, limits: PageLimits) -> None:
         self._url = url
         self._label = label
-        self._names = names
-        self._table = names.table
+        self._slot = database.slot
+        self._table = database.table
         self._limits = limits
-        self._list = _listing(names.table)
-
-    def count_listed(self, conn: Connection[Any], after: int, last: int) -> int:
-        """Count the rows of the backfill with a number above `after`, up to `last`."""
-        bounds = {"after": sql.Literal(after), "last": sql.Literal(last)}
-        [(count,)] = conn.execute(compose(_FILE, "count_listed", **self._list, **bounds).encode())
-        return int(count)
 
     def of_backfill(self, events: Sequence[JournalRow]) -> Mapping[int, Original]:
         """Return the originals of those events of the backfill whose rows are still there."""
         table = self._table
-        with self._connection() as conn:
+        with self._connection() as database:
             return {
                 number: _encoded(row)
                 for schema, name in table.members or [(table.schema, table.table)]
-                for number, row in self._listed_rows(conn, schema, name, events)
+                for number, row in self._listed_rows(database, schema, name, events)
             }
 
     def remap(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
@@ -92,29 +71,28 @@ class WalOriginals:
         if not rows:
             return copies
         events, table, limits = list(copies), self._table, self._limits
-        with self._connection() as conn:
-            decoder = Decoder(conn, table, self._names, limits.event)
-            queries = ReadQueries(table, limits).on(conn)
-            converter = WalRowConverter(conn, table, self._names, queries, limits)
+        with self._connection() as database:
+            decoder = Decoder(database, limits.event)
+            queries = ReadQueries(table, limits).on(database.conn)
+            converter = WalRowConverter(database, queries, limits)
             for at, row in rows.items():
                 events[at] = _remapped(copies[at], converter, decoder.pick((0, at), row))
         return events
 
     def _listed_rows(
-        self, conn: Connection[Any], schema: str, name: str, events: Sequence[JournalRow]
+        self, database: WalDatabase, schema: str, name: str, events: Sequence[JournalRow]
     ) -> Iterator[tuple[int, WholeRow]]:
         table = sql.Identifier(schema, name)
         described = compose(_FILE, "columns", table_text=sql.Literal(table.as_string(None)))
-        if not (found := conn.execute(described.encode()).fetchall()):
+        if not (found := database.conn.execute(described.encode()).fetchall()):
             return
         columns = tuple((logged, type_oid) for _, _, logged, type_oid in found)
         relation = RelationMessage(found[0][0], columns, schema.encode(), name.encode())
         quoted = [sql.Identifier(column) for _, column, _, _ in found]
         mapped = event_columns(self._table, "raw")
-        statement = compose(
+        statement = database.fill(
             _FILE,
             "listed_rows",
-            **self._list,
             printed=sql.SQL(", ").join(
                 sql.SQL(compose(_FILE, "printed", column=c)) for c in quoted
             ),
@@ -128,7 +106,7 @@ class WalOriginals:
             max_bytes=sql.Literal(BACKFILL_BYTES),
         )
         times = {one.sequence_nr: one.timestamp_ms for one in events}
-        for number, values in conn.execute(statement.encode(), binary=True):
+        for number, values in database.conn.execute(statement.encode(), binary=True):
             yield number, WholeRow(relation, values, times[number])
 
     def _has_id_of(self, event_id: sql.SQL, events: Sequence[JournalRow]) -> sql.Composable:
@@ -138,12 +116,12 @@ class WalOriginals:
         return sql.SQL("{} = ANY ({}::text[])").format(event_id, sql.Literal(ids))
 
     @contextmanager
-    def _connection(self) -> Iterator[Connection[Any]]:
+    def _connection(self) -> Iterator[WalDatabase]:
         with (
             database_errors(f"mapping parked rows of journal {self._table.display_name}"),
             closing(connect(self._url, f"{self._label} parked", unfiltered=True)) as conn,
         ):
-            yield conn
+            yield WalDatabase(conn, self._table, self._slot)
 
 
 def _remapped(copy: JournalRow, converter: WalRowConverter, row: WalRow) -> JournalRow:

@@ -8,12 +8,10 @@ no rename between them.
 
 from collections.abc import Callable
 from contextlib import closing
-from typing import Any, NamedTuple
-
-from psycopg import Connection
+from typing import NamedTuple
 
 from bridge.journals.postgres.db.table_set import is_member_name
-from bridge.journals.postgres.wal.slot import WalNames
+from bridge.journals.postgres.wal.slot import WalDatabase
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.pgoutput import Begin, Keepalive, RelationMessage
 
@@ -38,11 +36,8 @@ class SchemaNames:
         open_stream: opens a stream at an LSN.
     """
 
-    def __init__(
-        self, conn: Connection[Any], names: WalNames, open_stream: Callable[[int], WalStream]
-    ) -> None:
-        self._conn = conn
-        self._names = names
+    def __init__(self, database: WalDatabase, open_stream: Callable[[int], WalStream]) -> None:
+        self._database = database
         self._open = open_stream
         self._flushed = 0
         self._step = _FIRST_STEP_BYTES
@@ -59,9 +54,9 @@ class SchemaNames:
         if right_before is not None and commit < right_before:
             return schema
         if commit >= self._flushed:  # first, so that the catalog shows each rename before it
-            [(self._flushed,)] = self._conn.execute(self._names.statement("flushed").encode())
+            [(self._flushed,)] = self._database.execute("flushed")
         present = self._present_schema(oid)
-        if present is None and is_member_name(self._names.table, schema, relation.name):
+        if present is None and is_member_name(self._database.table, schema, relation.name):
             present = schema  # of a dropped table, only a name that would lose its rows is doubted
         may_be_stale = present != schema and right_before is not None
         if may_be_stale and (found := self._first_description(oid, commit, commit + 1)):
@@ -74,8 +69,8 @@ class SchemaNames:
         return schema
 
     def _present_schema(self, oid: int) -> bytes | None:
-        statement = self._names.statement("schema_of").encode()
-        row = self._conn.execute(statement, (oid,), prepare=True).fetchone()
+        statement = self._database.statement("schema_of").encode()
+        row = self._database.conn.execute(statement, (oid,), prepare=True).fetchone()
         return row[0] if row else None
 
     def _look_ahead(self, oid: int, commit: int, schema: bytes) -> int:
