@@ -26,8 +26,8 @@ class LockRetry:
         clock: monotonic seconds.
     """
 
-    pause: Callable[[], None]
-    limit_s: float
+    pause: Callable[[], None] = field(default_factory=lambda: random_pause(time.sleep, Random()))
+    limit_s: float = 60.0
     clock: Callable[[], float] = field(default=time.monotonic)
 
     def attempts(self) -> Iterator[None]:

@@ -1,8 +1,6 @@
 """The `Installer` for MySQL and MariaDB; each call opens its own connection."""
 
 import json
-import random
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
@@ -27,15 +25,13 @@ from bridge.journals.mysql.setup.unnumbered_events import count_unlisted, record
 from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events, missed_rows
 from bridge.journals.shared.restores.witness import new_token
 from bridge.logs import get_logger
 
 __all__ = ["MysqlInstaller"]
 
-LOCK_LIMIT_S = 60.0
-"""How long the lock on the journal is retried."""
 
 _log = get_logger("bridge.journals")
 
@@ -49,7 +45,6 @@ class MysqlInstaller(Installer):
         self._url = target.url
         self._table = target.table
         self._start = target.start
-        self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._connection() as (session, ddl):
@@ -181,7 +176,7 @@ class MysqlInstaller(Installer):
 
     def _execute(self, session: MysqlSession, steps: Sequence[MysqlStep]) -> None:
         for step in steps:
-            execute(session, step, self._table.table, self._retry)
+            execute(session, step, self._table.table, LockRetry())
 
     def _record(self, session: MysqlSession, ddl: Ddl) -> None:
         table = self._table

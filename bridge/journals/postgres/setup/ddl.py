@@ -5,7 +5,7 @@ can be retried as a whole. The others are single statements that cannot run in a
 INDEX CONCURRENTLY).
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from psycopg import sql
 
@@ -43,12 +43,7 @@ from bridge.journals.postgres.setup.triggers import (
 )
 from bridge.layouts import Layout
 
-__all__ = [
-    "installation",
-    "plan",
-    "removal",
-    "removal_plan",
-]
+__all__ = ["installation", "removal"]
 
 _DEFAULT_TRAITS = TableTraits()
 _PARSERS = ("create_json_member", "create_text_time")
@@ -61,39 +56,6 @@ _TRIGGER_TYPES = {
 """pg_trigger.tgtype of statement triggers. That of a row trigger is one higher."""
 
 
-def plan(
-    table: JournalTable,
-    relay_role: str | None = None,
-    members: Sequence[Relation] = (),
-    traits: TableTraits = _DEFAULT_TRAITS,
-    damage: Damage = Damage.NONE,
-) -> tuple[str, ...]:
-    """Return the statements that `install` executes, in order.
-
-    Args:
-        relay_role: is granted the relay's privileges, if it is not the installing role.
-        members: the partition tree (`catalog.members`); empty for a plain table.
-        damage: the worst defect of an existing installation.
-    """
-    return _flat(installation(table, relay_role, members, traits, damage))
-
-
-def removal_plan(
-    table: JournalTable,
-    relay_role: str | None = None,
-    drop_events: bool = False,
-    relay: tuple[str, str] | None = None,
-) -> tuple[str, ...]:
-    """Return the statements that `uninstall` executes, in order.
-
-    Args:
-        relay_role: its privileges on the journal and its schema are revoked.
-        drop_events: drop `bridge_events` (layout `bridge`) even if it holds rows.
-        relay: the (app, journal) whose rows in `bridge_state` are deleted too.
-    """
-    return _flat([removal(table, relay_role, drop_events, relay)])
-
-
 def installation(
     table: JournalTable,
     relay_role: str | None,
@@ -101,7 +63,13 @@ def installation(
     traits: TableTraits = _DEFAULT_TRAITS,
     damage: Damage = Damage.NONE,
 ) -> list[InstallStep]:
-    """Return the steps of `plan`."""
+    """Return the steps that `install` executes, in order.
+
+    Args:
+        relay_role: is granted the relay's privileges, if it is not the installing role.
+        members: the partition tree (`catalog.members`); empty for a plain table.
+        damage: the worst defect of an existing installation.
+    """
     names, layout = Names(table), table.layout
     partitioned = any(not member.leaf for member in members)
     if layout.is_own:
@@ -137,7 +105,13 @@ def removal(
     drop_events: bool,
     relay: tuple[str, str] | None,
 ) -> InstallStep:
-    """Return the single step of `removal_plan`."""
+    """Return the single step that `uninstall` executes.
+
+    Args:
+        relay_role: its privileges on the journal and its schema are revoked.
+        drop_events: drop `bridge_events` (layout `bridge`) even if it holds rows.
+        relay: the (app, journal) whose rows in `bridge_state` are deleted too.
+    """
     names = Names(table)
     app, journal = relay or ("", table.table)
     forget = names.remove(
@@ -156,10 +130,6 @@ def removal(
     ]
     schema = [names.remove("drop_schema")] if table.own_schema else []
     return transaction([*(drops if table.is_changed else []), forget, *revokes, *schema])
-
-
-def _flat(steps: Iterable[InstallStep]) -> tuple[str, ...]:
-    return tuple(statement for step in steps for statement in step.statements)
 
 
 def _events(names: Names) -> list[str]:

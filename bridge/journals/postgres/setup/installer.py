@@ -1,7 +1,5 @@
 """The `Installer` for PostgreSQL; each call opens its own connection."""
 
-import random
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 
@@ -23,12 +21,9 @@ from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.trials import check_durability
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.lock_retry import random_pause
 
 __all__ = ["PostgresInstaller"]
 
-LOCK_LIMIT_S = 60.0
-"""How long a lock is retried; each attempt blocks writers for at most 0.1 s."""
 
 _INDEX_BUILD_TIMEOUT_S = 24 * 3600
 """The server is silent while it indexes a large journal."""
@@ -41,13 +36,10 @@ class PostgresInstaller(Installer):
         self._table = target.table
         self._start = target.start
         self._standbys = target.standbys
-        self._pause = random_pause(time.sleep, random.Random())
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._connection() as conn:
-            return install.plan_for(
-                conn, self._table, relay_role=relay_role, start=self._start, standbys=self._standbys
-            )
+            return install.plan_for(conn, self._table, relay_role, self._start, self._standbys)
 
     def install(self, relay_role: str | None) -> None:
         with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
@@ -56,11 +48,11 @@ class PostgresInstaller(Installer):
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._connection() as conn:
             table = located(conn, self._table)
-        return ddl.removal_plan(table, relay_role, drop_events=drop_events, relay=self._relay)
+        return ddl.removal(table, relay_role, drop_events, self._relay).statements
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         with self._connection() as conn:
-            self._uninstall(conn, relay_role, drop_events=drop_events)
+            install.uninstall(conn, self._table, relay_role, drop_events, self._relay)
 
     def inspect(self) -> Inspection:
         with self._connection() as conn:
@@ -99,28 +91,7 @@ class PostgresInstaller(Installer):
         )
 
     def _install(self, conn: Connection[TupleRow], relay_role: str | None) -> None:
-        install.install(
-            conn,
-            self._table,
-            pause=self._pause,
-            limit_s=LOCK_LIMIT_S,
-            relay_role=relay_role,
-            start=self._start,
-            standbys=self._standbys,
-        )
-
-    def _uninstall(
-        self, conn: Connection[TupleRow], relay_role: str | None, *, drop_events: bool
-    ) -> None:
-        install.uninstall(
-            conn,
-            self._table,
-            pause=self._pause,
-            limit_s=LOCK_LIMIT_S,
-            relay_role=relay_role,
-            drop_events=drop_events,
-            relay=self._relay,
-        )
+        install.install(conn, self._table, relay_role, self._start, self._standbys)
 
     @contextmanager
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:

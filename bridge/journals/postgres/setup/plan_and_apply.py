@@ -1,6 +1,6 @@
 """Install bridge's objects in a PostgreSQL database, and uninstall them."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 import psycopg
@@ -46,6 +46,7 @@ __all__ = ["install", "plan_for", "uninstall"]
 
 
 _HOLDS_ROWS = "BRG01"
+_RETRY = LockRetry()
 
 _log = get_logger("bridge.journals")
 
@@ -63,7 +64,6 @@ class _Survey:
 def plan_for(
     conn: Connection,
     table: JournalTable,
-    *,
     relay_role: str | None = None,
     start: str = "beginning",
     standbys: StandbyCount = 0,
@@ -72,18 +72,17 @@ def plan_for(
     table = placed(conn, table)
     _require_relay(conn, table, relay_role, standbys)
     found = _precheck(conn, table, start)
-    return ddl.plan(table, relay_role, found.members, found.traits, found.damage)
+    steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
+    return tuple(statement for step in steps for statement in step.statements)
 
 
 def install(
     conn: Connection,
     table: JournalTable,
-    *,
-    pause: Callable[[], None],
-    limit_s: float,
     relay_role: str | None = None,
     start: str = "beginning",
     standbys: StandbyCount = 0,
+    retry: LockRetry = _RETRY,
 ) -> None:
     """Prepare the database. It is idempotent, also after an interruption, and writers may write.
 
@@ -92,8 +91,6 @@ def install(
 
     Args:
         conn: an autocommit connection to the writable primary.
-        pause: sleeps between two attempts to get a lock (`random_pause`).
-        limit_s: seconds after which a lock that is not granted is an error.
         relay_role: is granted the relay's privileges, if it is not the current role.
         start: with ``now``, existing rows without sequence numbers are not copied.
         standbys: the relay's `durability`.
@@ -110,7 +107,7 @@ def install(
     if any(_missed_rows(table, found.damage)):  # first, because the repair removes the evidence
         for key, value in repair_record("`bridge init` has repaired the trigger").items():
             PostgresState(("", table.table), table).put(conn, key, value)
-    _execute(conn, table, steps, LockRetry(pause, limit_s))
+    _execute(conn, table, steps, retry)
     for risk in _rows_of_unknown_age(conn, table, found.damage):
         _log.warning("install_warning", what=risk.what, hint=risk.hint)
     if found.is_new and start != "now":
@@ -121,16 +118,14 @@ def install(
 def uninstall(
     conn: Connection,
     table: JournalTable,
-    *,
-    pause: Callable[[], None],
-    limit_s: float,
     relay_role: str | None = None,
     drop_events: bool = False,
     relay: tuple[str, str] | None = None,
+    retry: LockRetry = _RETRY,
 ) -> None:
     """Remove everything that `install` created, leaving a third-party schema as it was.
 
-    The further arguments are those of `ddl.removal_plan`. `bridge_state` is dropped once it is
+    The further arguments are those of `ddl.removal`. `bridge_state` is dropped once it is
     empty.
 
     Raises:
@@ -141,7 +136,7 @@ def uninstall(
     table = located(conn, table)
     require_alone(conn, table)
     step = ddl.removal(table, relay_role, drop_events, relay)
-    _execute(conn, table, [step], LockRetry(pause, limit_s))
+    _execute(conn, table, [step], retry)
 
 
 def _execute(

@@ -49,9 +49,7 @@ def test_interrupted_index_build_is_replaced(
 ) -> None:
     """An old snapshot anywhere in the database keeps a concurrent build from ending."""
     only_the_build_is_limited = partial(LockRetry, clock=lambda: 0.0)
-    monkeypatch.setattr(
-        "bridge.journals.postgres.setup.plan_and_apply.LockRetry", only_the_build_is_limited
-    )
+    monkeypatch.setattr("tests.journals.postgres.foreign.LockRetry", only_the_build_is_limited)
     if partitioned:
         foreign.make_partitioned()
     foreign.append(foreign.connect(foreign.writer), "p", 1)

@@ -7,9 +7,10 @@ import pytest
 from bridge.errors import ConfigError, SetupError
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.setup.bypassed_rows import bypassed_rows
-from bridge.journals.postgres.setup.ddl import plan
+from bridge.journals.postgres.setup.ddl import installation
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.plan_and_apply import plan_for, uninstall
+from bridge.journals.shared.lock_retry import LockRetry
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.foreign import ForeignJournal, Writers
 from tests.waiting import wait_until
@@ -227,7 +228,8 @@ def test_installing_again_changes_nothing(foreign: ForeignJournal, how: Install)
 
 def test_plan_matches_the_executed_statements(foreign: ForeignJournal, how: Install) -> None:
     owner = foreign.connect(foreign.owner)
-    statements = plan(foreign.table(how), foreign.relay)
+    steps = installation(foreign.table(how), foreign.relay, ())
+    statements = tuple(statement for step in steps for statement in step.statements)
     assert plan_for(owner, foreign.table(how), relay_role=foreign.relay)[:-1] == statements[:-1]
     for statement in statements:
         owner.execute(statement.encode())
@@ -283,7 +285,7 @@ def test_second_journal_of_a_schema_is_refused(foreign: ForeignJournal, how: Ins
     with pytest.raises(SetupError, match='for table Eve"nts'):
         plan_for(owner, other)
     with pytest.raises(SetupError, match='for table Eve"nts'):
-        uninstall(owner, other, pause=lambda: None, limit_s=1.0)
+        uninstall(owner, other, retry=LockRetry(lambda: None, 1.0))
 
 
 def test_before_trigger_that_would_fire_after_ours(foreign: ForeignJournal, how: Install) -> None:

@@ -2,7 +2,6 @@
 blocker.
 """
 
-from functools import partial
 from random import Random
 
 import pytest
@@ -20,7 +19,7 @@ INSTALLS: list[Install] = ["outbox", "columns"]
 
 @pytest.mark.parametrize("how", INSTALLS)
 def test_times_out_naming_the_blocker_and_lets_writers_through(
-    foreign: ForeignJournal, how: Install, monkeypatch: pytest.MonkeyPatch
+    foreign: ForeignJournal, how: Install
 ) -> None:
     before = schema_dump(foreign.url)
     blocker = foreign.connect(foreign.writer, application="slow importer")
@@ -31,17 +30,14 @@ def test_times_out_naming_the_blocker_and_lets_writers_through(
         written.append(writers.total())
         wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
 
-    a_second_a_pause = partial(LockRetry, clock=lambda: len(written))
-    monkeypatch.setattr("bridge.journals.postgres.setup.plan_and_apply.LockRetry", a_second_a_pause)
+    a_second_a_pause = LockRetry(pause, 2.5, clock=lambda: len(written))
     with blocker.transaction():
         foreign.append(blocker, "slow", 1)
         writers.start()
         try:
             wait_until(lambda: writers.total() > 20, what="writers run")
             with pytest.raises(SetupError) as caught:
-                install(
-                    foreign.connect(foreign.owner), foreign.table(how), pause=pause, limit_s=2.5
-                )
+                install(foreign.connect(foreign.owner), foreign.table(how), retry=a_second_a_pause)
         finally:
             writers.stop()
     pid = blocker.info.backend_pid
@@ -77,8 +73,7 @@ def test_pauses_between_tries_are_random_and_short(foreign: ForeignJournal) -> N
             install(
                 foreign.connect(foreign.owner),
                 foreign.table("outbox"),
-                pause=random_pause(sleep, Random(1)),
-                limit_s=60.0,
+                retry=LockRetry(random_pause(sleep, Random(1)), 60.0),
             )
     assert all(0.05 <= pause <= 0.5 for pause in pauses)
 
@@ -87,4 +82,4 @@ def test_refuses_a_connection_without_autocommit(foreign: ForeignJournal) -> Non
     conn = foreign.connect(foreign.owner)
     conn.autocommit = False
     with pytest.raises(ValueError, match="autocommit"):
-        install(conn, foreign.table("outbox"), pause=lambda: None, limit_s=1.0)
+        install(conn, foreign.table("outbox"), retry=LockRetry(lambda: None, 1.0))

@@ -8,6 +8,7 @@ import psycopg
 import pytest
 
 from bridge.journals.postgres.setup.plan_and_apply import install
+from bridge.journals.shared.lock_retry import LockRetry
 from tests.contracts.journal_subject import Reading
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.application import DEBEZIUM, EVENTS, MakeApplication, payloads
@@ -46,7 +47,7 @@ def test_a_cloned_tenant_has_its_own_events(application: MakeApplication) -> Non
     assert payloads(reading.poll()) == ["1"]
     second = application("", "debezium-outbox", "outbox")
     second.table = replace(app.table, schema="second")
-    install(app.conn, second.table, pause=lambda: None, limit_s=5.0)
+    install(app.conn, second.table, retry=LockRetry(lambda: None, 5.0))
     app.run(_ADD.format("second"), "3")
     assert (payloads(Reading(second).poll()), reading.poll()) == (["2", "3"], [])
 

@@ -6,6 +6,7 @@ import pytest
 from bridge.errors import SetupError
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.plan_and_apply import install
+from bridge.journals.shared.lock_retry import LockRetry
 from tests.contracts.journal_subject import Reading
 from tests.journals.postgres.application import DEBEZIUM, MakeApplication, payloads
 from tests.journals.postgres.foreign import ForeignJournal
@@ -51,7 +52,7 @@ def test_init_refuses_to_miss_rows_under_forced_row_security(
         foreign.run(admin, f"ALTER TABLE {table} OWNER TO {{owner}}")
     owner = foreign.connect(foreign.owner)
     with pytest.raises(SetupError, match=r"(?s)row level security.*BYPASSRLS"):
-        install(owner, app.table, pause=lambda: None, limit_s=5.0)
+        install(owner, app.table, retry=LockRetry(lambda: None, 5.0))
     foreign.run(admin, "ALTER ROLE {owner} BYPASSRLS")
-    install(owner, app.table, pause=lambda: None, limit_s=5.0)
+    install(owner, app.table, retry=LockRetry(lambda: None, 5.0))
     assert payloads(Reading(app).poll()) == ["1"]

@@ -59,9 +59,7 @@ class WalInstaller(PostgresInstaller):
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._with_slot(placed) as database:
-            base = install.plan_for(
-                database.conn, self._table, relay_role=relay_role, standbys=self._standbys
-            )
+            base = install.plan_for(database.conn, self._table, relay_role, standbys=self._standbys)
             if _is_intact(database):
                 slot = failover_statements(database)
             else:
@@ -95,8 +93,8 @@ class WalInstaller(PostgresInstaller):
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._with_slot() as database:
-            rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
-            return (*removal_statements(database), *rest)
+            rest = ddl.removal(self._table, relay_role, drop_events, self._table.reader)
+            return (*removal_statements(database), *rest.statements)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         """Drop the slot first, because it retains WAL."""
@@ -105,7 +103,7 @@ class WalInstaller(PostgresInstaller):
                 _require_no_events(database.conn, self._table)
             for statement in removal_statements(database):
                 database.conn.execute(statement.encode())
-            self._uninstall(database.conn, relay_role, drop_events=drop_events)
+            install.uninstall(database.conn, self._table, relay_role, drop_events, self._relay)
 
     def inspect(self) -> Inspection:
         with self._with_slot() as database:

@@ -5,8 +5,6 @@ the cursors. While both exist, these cursors have read everything.
 """
 
 import json
-import random
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import asdict, dataclass
@@ -23,13 +21,12 @@ from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import members_of
 from bridge.journals.postgres.setup.install_step import transaction
-from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.wal.setup.message_seal import Lockout
 from bridge.journals.postgres.wal.setup.slot_creation import drop_slot
 from bridge.journals.postgres.wal.slot import SEALED_KEY, WalDatabase, damage, require_slot
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from bridge.journals.shared.lock_retry import LockRetry
 
 __all__ = ["WalSeal"]
 
@@ -56,7 +53,6 @@ class _Constraints:
 
     def __init__(self, database: WalDatabase) -> None:
         self._database = database
-        self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def gap(self) -> str | None:
         if unsealed := self._unsealed():
@@ -87,7 +83,7 @@ class _Constraints:
         return [sql.Identifier(*one) for one in tables if one not in sealed]
 
     def _alter(self, statement: str) -> None:
-        execute(self._database.conn, self._database.table, [transaction([statement])], self._retry)
+        execute(self._database.conn, self._database.table, [transaction([statement])], LockRetry())
 
 
 class WalSeal:
