@@ -1,5 +1,7 @@
 """Errors and warnings that every backend reports in the same words."""
 
+from collections.abc import Iterable
+
 from bridge.core.model.positions import (
     BinlogPosition,
     GapsPosition,
@@ -11,6 +13,7 @@ from bridge.core.model.positions import (
 from bridge.errors import ConfigError, OperatorError, SetupError
 from bridge.journals.ports.findings import Finding, warning
 from bridge.layouts import Layout
+from bridge.logs import get_logger
 
 __all__ = [
     "SAMPLED_ENTITIES",
@@ -19,6 +22,7 @@ __all__ = [
     "missed_rows",
     "refuse_role",
     "require_default_name",
+    "warn_of_risks",
     "wrong_ordering",
 ]
 
@@ -28,6 +32,7 @@ SAMPLED_ENTITIES = 100
 
 
 _HINT = "delete only published events: `bridge status` shows how far the relay is"
+_log = get_logger("bridge.journals")
 
 
 def wrong_ordering(display_name: str, position: Position) -> OperatorError:
@@ -90,3 +95,9 @@ def compacted(display_name: str, evidence: str, hint: str = _HINT) -> Finding:
         "is lost undetected",
         hint,
     )
+
+
+def warn_of_risks(risks: Iterable[Finding]) -> None:
+    """Log the findings despite which `bridge init` continues."""
+    for risk in risks:
+        _log.warning("install_warning", what=risk.what, hint=risk.hint)

@@ -22,18 +22,15 @@ from bridge.journals.mysql.setup.relay_user import check_privileges, check_tempo
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import count_unlisted, record_keys
-from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse
+from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import holds_events, missed_rows
+from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.restores.witness import new_token
-from bridge.logs import get_logger
 
 __all__ = ["MysqlInstaller"]
 
-
-_log = get_logger("bridge.journals")
 
 _INSTALLED_TIME = "installed_time"
 _UNLOCK = MysqlStep(load("install", "unlock"))
@@ -139,14 +136,13 @@ class MysqlInstaller(Installer):
         steps = change.steps(self._start)  # raises for unfixable problems before any change
         if change.cause is not None:
             risk = missed_rows(self._table.table, "run `bridge cursors reanchor` if a relay asks")
-            _log.warning("install_warning", what=risk.what, hint=risk.hint)
+            warn_of_risks([risk])
         if change.leaves_rows:
-            _log.warning(
-                "install_warning",
-                what=f"the rows that were written to {self._table.table} without the trigger "
-                "cannot be told from the others, so they are not published",
-                hint="insert them again",
+            what = (
+                f"the rows that were written to {self._table.table} without the trigger "
+                "cannot be told from the others, so they are not published"
             )
+            warn_of_risks([warning(what, "insert them again")])
         self._execute(session, [*change.preparation(), *ddl.tables()])
         change.require_capable_user()
         grant(session, ddl, relay_role)  # first, so that a refusal leaves no trigger behind
@@ -168,8 +164,8 @@ class MysqlInstaller(Installer):
         refuse(preconditions(session, table))
         refuse(check_dump(session, self._url, table) if table.reader else ())
         # Only a warning: the relay may be another user, who is granted its privileges by hand.
-        for risk in () if relay_role else check_temporary_tables(session, table, backfills=False):
-            _log.warning("install_warning", what=risk.what, hint=risk.hint)
+        if not relay_role:
+            warn_of_risks(check_temporary_tables(session, table, backfills=False))
         if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
             for key in session.rows(ddl.statements.get("install", "duplicate_key")):
                 raise duplicate_key(table.table, *key)

@@ -9,11 +9,10 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import PURGED_TABLE, STATE_TABLE, MysqlTable, quoted
 from bridge.journals.mysql.setup.ddl import Ddl
 from bridge.journals.ports.findings import Finding, error, warning
-from bridge.logs import get_logger
+from bridge.journals.shared.messages import warn_of_risks
 
 __all__ = ["check_privileges", "check_temporary_tables", "grant"]
 
-_log = get_logger("bridge.journals")
 
 _DENIED: Final = frozenset({1044, 1045, 1142, 1143, 1227})
 _UPDATED: Final = {quoted(STATE_TABLE): "`value`", quoted(PURGED_TABLE): "last_nr"}
@@ -34,7 +33,7 @@ def grant(session: MysqlSession, ddl: Ddl, account: str | None) -> None:
             hint = "run `bridge init` as a user that has this privilege WITH GRANT OPTION"
             raise SetupError(what, hint, code="database-privilege")
         hint = "relays run without it, but poll for the ids of rolled-back events indefinitely"
-        _log.warning("install_warning", what=what, hint=hint)
+        warn_of_risks([warning(what, hint)])
 
 
 def check_privileges(session: MysqlSession, ddl: Ddl) -> Iterator[Finding]:

@@ -37,7 +37,7 @@ from bridge.journals.postgres.setup.trials import check_trigger_needs
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import holds_events, missed_rows
+from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.trigger.interruptions import repair_record
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
@@ -108,8 +108,7 @@ def install(
         for key, value in repair_record("`bridge init` has repaired the trigger").items():
             PostgresState(("", table.table), table).put(conn, key, value)
     _execute(conn, table, steps, retry)
-    for risk in _rows_of_unknown_age(conn, table, found.damage):
-        _log.warning("install_warning", what=risk.what, hint=risk.hint)
+    warn_of_risks(_rows_of_unknown_age(conn, table, found.damage))
     if found.is_new and start != "now":
         _warn_of_equal_times(conn, table)
     refuse(check_trigger_runs(conn, table))
@@ -174,8 +173,7 @@ def _require_relay(
         *check_relay_role(conn, table, relay_role, standbys),
     ]
     refuse(found)
-    for risk in found:
-        _log.warning("install_warning", what=risk.what, hint=risk.hint)
+    warn_of_risks(found)
 
 
 def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
@@ -211,8 +209,7 @@ def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
             _require_distinct_keys(conn, _without_parsing(table))
         risks += check_copy(table)
         risks += _uncertain_order(conn, table) if start != "now" and not layout.parses_text else ()
-    for risk in risks:
-        _log.warning("install_warning", what=risk.what, hint=risk.hint)
+    warn_of_risks(risks)
     return _Survey(members, traits, damage, is_new)
 
 

@@ -46,12 +46,9 @@ from bridge.journals.shared.log.gap import (
     unread_flag,
     warn_of_gap,
 )
-from bridge.journals.shared.messages import holds_events
-from bridge.logs import get_logger
+from bridge.journals.shared.messages import holds_events, warn_of_risks
 
 __all__ = ["WalInstaller"]
-
-_log = get_logger("bridge.journals")
 
 
 class WalInstaller(PostgresInstaller):
@@ -86,8 +83,7 @@ class WalInstaller(PostgresInstaller):
                 # First, because nothing else stops an older cursor on a slot that is kept.
                 database.execute("forget_witnesses")
                 create_slot(database, self._url, self._start)
-                for risk in check_unlisted(database):
-                    _log.warning("install_warning", what=risk.what, hint=risk.hint)
+                warn_of_risks(check_unlisted(database))
             if self._table.is_pattern:
                 accept_members(database, is_new_slot=not is_intact)
 
