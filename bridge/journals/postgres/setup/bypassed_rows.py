@@ -5,7 +5,7 @@ from psycopg import sql
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, known_keys, stored_source
 from bridge.journals.postgres.setup.install_step import Names
 
@@ -45,14 +45,8 @@ def rows_without_number(conn: Connection, table: JournalTable) -> int:
     Their copies were purged, and `bridge_purged` lacks their keys: the layout has none, format 1
     kept none, or the row has changed since.
     """
-    statement = compose(
-        "state",
-        "rows_without_number",
-        purged=sql.Identifier(table.home, PURGED_TABLE),
-        stored=stored_source(table),
-        keys=known_keys(table),
-    )
-    [(count,)] = conn.execute(statement.encode()).fetchall()
+    parts = {"stored": stored_source(table), "keys": known_keys(table)}
+    [(count,)] = Names(table).query(conn, "rows_without_number", **parts)
     return int(count)
 
 
@@ -82,16 +76,10 @@ def aged_rows(table: JournalTable, snapshot: str = "installed_snapshot") -> sql.
         snapshot: the key in `bridge_state` of the moment that counts as the installation.
     """
     source = stored_source if table.install == "outbox" else journal_source
-    state = sql.Identifier(table.home, STATE_TABLE)
-    parts = {"journal": source(table, "xmin", "cmin"), "table_text": sql.Literal(table.table)}
-    return sql.SQL(
-        compose("state", "aged_rows", state=state, snapshot=sql.Literal(snapshot), **parts)
-    )
+    parts = {"journal": source(table, "xmin", "cmin"), "snapshot": sql.Literal(snapshot)}
+    return sql.SQL(Names(table).fill("state", "aged_rows", **parts))
 
 
 def missing_condition(table: JournalTable) -> sql.Composable:
     """Return the condition that the trigger has not seen the row named `j`."""
-    read_table = sql.Identifier(table.read_schema, table.read_table)
-    purged = sql.Identifier(table.home, PURGED_TABLE)
-    name = f"missing_in_{table.install}"
-    return sql.SQL(compose("state", name, read_table=read_table, purged=purged))
+    return sql.SQL(Names(table).fill("state", f"missing_in_{table.install}"))

@@ -2,20 +2,18 @@
 
 from collections.abc import Iterator, Sequence
 
-from psycopg import sql
-
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import CatalogRelation, Connection, PostgresColumn, Trigger
 from bridge.journals.postgres.db.id_holders import allocation
-from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import (
+    FUNCTIONS,
     INSERT_TRIGGER,
     PURGED_TABLE,
-    UPDATE_TRIGGER,
     JournalTable,
     Relation,
 )
+from bridge.journals.postgres.setup.install_step import Names
 
 __all__ = [
     "check_allocation",
@@ -100,14 +98,9 @@ def check_our_triggers(
     table: JournalTable, members: Sequence[Relation], triggers: Sequence[Trigger]
 ) -> Iterator[Finding]:
     """Check that bridge's triggers are on each partition, always fire, and are SECURITY DEFINER."""
-    if table.install is None:
-        return
-    wanted = [INSERT_TRIGGER[table.install]]
-    if table.install == "columns":
-        wanted.append(UPDATE_TRIGGER)
     found = {(trigger.relation, trigger.name): trigger for trigger in triggers}
     for member in members:
-        for name in wanted:
+        for name in FUNCTIONS[table.install]:
             trigger = found.get((member.oid, name))
             yield from _check_trigger(f"{member.schema}.{member.name}", name, trigger)
 
@@ -228,15 +221,7 @@ def check_purge(
 
 def check_ids(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check that this server assigned all rows' transaction ids, which is false after a dump."""
-    txid = sql.Identifier(table.txid_column)
-    statement = compose(
-        "state",
-        "has_foreign_ids",
-        read_table=sql.Identifier(table.read_schema, table.read_table),
-        txid=txid,
-    )
-    row = conn.execute(statement.encode()).fetchone()
-    if row is not None and row[0]:
+    if Names(table).query(conn, "has_foreign_ids").fetchone() == (True,):
         yield error(
             f"{table.read_schema}.{table.read_table} holds rows with transaction ids of another "
             "server: it was restored from a dump",

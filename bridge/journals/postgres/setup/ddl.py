@@ -284,31 +284,16 @@ def _application_relations(table: JournalTable) -> list[sql.Identifier]:
 
 
 def _drops(names: Names, drop_events: bool) -> list[str]:
-    def trigger(name: str) -> str:
-        return names.remove("drop_trigger", trigger=sql.Identifier(name))
-
-    def function(name: str) -> str:
-        return names.remove("drop_function", function=names.own(name))
-
-    match names.table.install:
-        case None:
-            guard = [] if drop_events else [names.remove("keep_events")]
-            return [*guard, names.remove("drop_table")]
-        case "outbox":
-            return [
-                trigger(INSERT_TRIGGER["outbox"]),
-                function("bridge_outbox_copy"),
-                names.remove("drop_table"),
-                names.remove("drop_purged"),
-            ]
-        case "columns":
-            return [
-                trigger(INSERT_TRIGGER["columns"]),
-                trigger(UPDATE_TRIGGER),
-                function("bridge_columns_assign"),
-                function("bridge_columns_keep"),
-                names.remove("drop_columns"),
-            ]
+    if names.table.install is None:
+        guard = [] if drop_events else [names.remove("keep_events")]
+        return [*guard, names.remove("drop_table")]
+    functions = FUNCTIONS[names.table.install]
+    storage = ["drop_table", "drop_purged"] if names.table.install == "outbox" else ["drop_columns"]
+    return [
+        *(names.remove("drop_trigger", trigger=sql.Identifier(name)) for name in functions),
+        *(names.remove("drop_function", function=names.own(name)) for name in functions.values()),
+        *map(names.remove, storage),
+    ]
 
 
 def _index_steps(names: Names, members: Sequence[Relation]) -> list[InstallStep]:

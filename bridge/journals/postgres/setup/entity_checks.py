@@ -11,6 +11,7 @@ from bridge.journals.postgres.db.catalog import CatalogRelation, Connection
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.required_columns import wrong_columns
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.layouts import Layout
@@ -164,6 +165,5 @@ def _meta_rows(conn: Connection, table: JournalTable) -> str | None:
     meta = catalog.relation(conn, table.schema, name)
     if meta is None or catalog.missing_privileges(conn, meta.oid, ["SELECT"]):
         return None
-    statement = compose("state", "has_rows", relation=sql.Identifier(table.schema, name))
-    row = conn.execute(statement.encode()).fetchone()
-    return f"{name} has rows" if row is not None and row[0] else None
+    found = Names(table).query(conn, "has_rows", relation=sql.Identifier(table.schema, name))
+    return f"{name} has rows" if found.fetchone() == (True,) else None

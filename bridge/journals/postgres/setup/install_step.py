@@ -3,9 +3,11 @@
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
 
-from psycopg import sql
+from psycopg import Cursor, sql
 
+from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable, Relation
 
@@ -58,6 +60,10 @@ class Names:
     def fill(self, file: str, name: str, **more: sql.Composable) -> str:
         """Return a statement of any file with these names filled in."""
         return compose(file, name, **{**self._values, **more})
+
+    def query(self, conn: Connection, name: str, **more: sql.Composable) -> Cursor[Any]:
+        """Execute a statement of `state.sql`."""
+        return conn.execute(self.fill("state", name, **more).encode())
 
     def install(self, name: str, **more: sql.Composable) -> str:
         return self.fill("install", name, **more)

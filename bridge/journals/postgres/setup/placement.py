@@ -11,6 +11,7 @@ from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.home import is_recorded_beside, located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import FUNCTIONS, STATE_TABLE, JournalTable
+from bridge.journals.postgres.setup.install_step import Names
 
 __all__ = ["installed", "placed", "require_alone", "require_same_name"]
 
@@ -21,8 +22,7 @@ def installed(conn: Connection, table: JournalTable) -> dict[str, dict[str, obje
     """Return the installations that `bridge_state` in `table.home` records, by journal table."""
     if catalog.relation(conn, table.home, STATE_TABLE) is None:
         return {}
-    state = sql.Identifier(table.home, STATE_TABLE)
-    rows = conn.execute(compose("state", "installs", state=state).encode()).fetchall()
+    rows = Names(table).query(conn, "installs")
     return {str(journal): json.loads(value) for journal, value in rows}
 
 

@@ -14,7 +14,6 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.state import PostgresState
-from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable, Relation
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup import ddl
@@ -274,8 +273,7 @@ def _without_parsing(table: JournalTable) -> JournalTable:
 
 
 def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
-    statement = compose("state", "repeated_key", journal=stored_source(table))
-    if found := conn.execute(statement.encode()).fetchone():
+    if found := Names(table).query(conn, "repeated_key", journal=stored_source(table)).fetchone():
         raise SetupError(
             f"{table.display_name} holds several events {shortened(repr(found[0]))}/{found[1]}, of "
             "which only one would be published",
@@ -287,8 +285,8 @@ def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
 def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     if table.layout.sequence_nr or table.layout.id or table.layout.timestamp:
         return
-    statement = compose("state", "entity_with_several_rows", journal=stored_source(table))
-    if found := conn.execute(statement.encode()).fetchone():
+    entities = Names(table).query(conn, "entity_with_several_rows", journal=stored_source(table))
+    if found := entities.fetchone():
         yield warning(
             f"{table.display_name} holds several events of {shortened(repr(found[0]))}: they are "
             "published in the order of their transaction ids, which an UPDATE changes",
@@ -301,8 +299,7 @@ def _warn_of_equal_times(conn: Connection, table: JournalTable) -> None:
     layout = table.layout
     if layout.sequence_nr or not (layout.id or layout.timestamp):
         return
-    statement = compose("state", "without_order", journal=stored_source(table))
-    if conn.execute(statement.encode()).rowcount:
+    if Names(table).query(conn, "without_order", journal=stored_source(table)).rowcount:
         _log.warning("backfill_order_unknown", table=table.display_name)
 
 
@@ -347,13 +344,8 @@ def _waiting_rows(conn: Connection, table: JournalTable, start: str) -> WaitingR
         return WaitingRows[task or "COPY"]
     if start == "now":
         return WaitingRows.SKIP
-    statement = compose(
-        "state",
-        "has_more_rows",
-        relation=sql.Identifier(table.schema, table.table),
-        limit=sql.Literal(MAX_UNNUMBERED),
-    )
-    if conn.execute(statement.encode()).fetchone() != (True,):
+    found = Names(table).query(conn, "has_more_rows", limit=sql.Literal(MAX_UNNUMBERED))
+    if found.fetchone() != (True,):
         return WaitingRows.COPY
     if table.layout.identity is None:
         raise SetupError(

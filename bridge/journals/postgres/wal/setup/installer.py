@@ -21,6 +21,7 @@ from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.setup.placement import placed
 from bridge.journals.postgres.wal.publication.member_watch import accept_members
@@ -213,11 +214,9 @@ def _tables(database: WalDatabase, relay_role: str | None) -> tuple[str, ...]:
 
 def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
     """Refuse while the slot still exists; the removal checks again under its lock."""
-    if table.layout.is_own and catalog.relation(conn, table.schema, table.table):
-        relation = sql.Identifier(table.schema, table.table)
-        statement = compose("state", "has_rows", relation=relation)
-        if conn.execute(statement.encode()).fetchone() == (True,):
-            raise holds_events(table.display_name)
+    exists = table.layout.is_own and catalog.relation(conn, table.schema, table.table)
+    if exists and Names(table).query(conn, "has_rows").fetchone() == (True,):
+        raise holds_events(table.display_name)
 
 
 def _deleted(conn: Connection[TupleRow], table: JournalTable, keys: Sequence[LoggedKey]) -> int:
