@@ -3,7 +3,8 @@
 from abc import abstractmethod
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
-from typing import Any
+from copy import copy
+from typing import Any, Self
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import Position
@@ -35,6 +36,12 @@ class SqlState(StateTable[Conn]):
     def relay(self) -> tuple[str, str]:
         return self._relay
 
+    def of_table(self, table: str) -> Self:
+        """Return the rows that describe a table, which all relays share."""
+        other = copy(self)
+        other._relay = "", table
+        return other
+
     @abstractmethod
     def locked(self, conn: Conn, /) -> AbstractContextManager[object]:
         """Start a transaction that excludes purges and other readers' registration."""
@@ -54,6 +61,12 @@ class SqlState(StateTable[Conn]):
     def get(self, conn: Conn, key: str) -> str | None:
         found = self._rows(conn, "get", key=key)
         return str(found[0][0]) if found else None
+
+    def get_all(self, conn: Conn) -> dict[str, str]:
+        return dict(self._rows(conn, "read"))
+
+    def read(self, conn: Conn, /) -> dict[str, str]:
+        return self.get_all(conn)
 
     def all_values(self, conn: Conn, key: str) -> list[str]:
         """Return the values that all relays and tables have for this key."""

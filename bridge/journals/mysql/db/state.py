@@ -128,9 +128,6 @@ class MysqlState(SqlState[MysqlSession]):
     def missing_log(self, session: MysqlSession, _timeline: int, log: str) -> str | None:
         return missing_gtids(session, log)
 
-    def read(self, session: MysqlSession) -> dict[str, str]:
-        return read_state(session, *self.relay)
-
     def update(self, session: MysqlSession, change: StateChange) -> None:
         with session.transaction():
             # Serialize relays on an existing row: locking it takes no gap lock, which could block

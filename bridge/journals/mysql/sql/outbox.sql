@@ -4,16 +4,6 @@
 SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)
 WHERE ordering > 0 ORDER BY ordering DESC LIMIT %(rows)s, 1
 
--- name: all_keys
-SELECT `key`, value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox'
-
--- name: read_keys
-SELECT value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox' AND `key` = %(key)s
-
--- name: write_keys
-INSERT INTO bridge_state (app, journal, `key`, value) VALUES ('', 'bridge_outbox', %(key)s, %(value)s)
-ON DUPLICATE KEY UPDATE value = %(value)s
-
 -- name: newest_to_go
 -- The newest released row that is followed by at least as many rows as must be kept.
 SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)

@@ -101,7 +101,7 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
 
     def copied_by_init(self) -> int | None:
         with self._session() as conn:
-            found = PostgresState(("", self._table.table), self._table).get(conn, "copied_by_init")
+            found = self._state.of_table(self._table.table).get(conn, "copied_by_init")
         return None if found is None else int(found)
 
     def other_log_readers(self) -> Sequence[str]:

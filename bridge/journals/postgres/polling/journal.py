@@ -26,7 +26,6 @@ from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
-from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents
@@ -142,14 +141,14 @@ class PostgresJournal(PollingReader):
         if self._start == "now" or self._table.layout.sequence_nr:
             return
         has_run = any(key.startswith("witness") for key in self._state.read(conn))
-        floor = PostgresState(("", self._table.table), self._table).get(conn, "floor")
+        floor = self._state.of_table(self._table.table).get(conn, "floor")
         if floor is not None and not has_run:
             raise other_start(self.display_name, self._start, "now")
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
         if self._table.layout.sequence_nr:
             return
-        if PostgresState(("", self._table.table), self._table).get(conn, "floor") is not None:
+        if self._state.of_table(self._table.table).get(conn, "floor") is not None:
             warn_of_older_rows(self.display_name)  # `bridge init` ran with `start: now`
         elif rows := rows_without_number(conn, self._table):
             report_loss(_log.warning, LossCause.PURGED_ROWS, table=self.display_name, rows=rows)

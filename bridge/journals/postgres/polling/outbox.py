@@ -16,7 +16,7 @@ from bridge.core.model.rows import RowKey
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
-from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id, with_parameters
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
@@ -105,7 +105,6 @@ class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey])
             name,
             outbox=parameter_safe(schema, self._table.read_table),
             purged=parameter_safe(schema, PURGED_TABLE),
-            state=parameter_safe(schema, STATE_TABLE),
             **more,
         )
 

@@ -1,4 +1,4 @@
--- Outbox purging. {outbox}, {purged} and {state} are quoted names.
+-- Outbox purging. {outbox} and {purged} are quoted names.
 
 -- name: settings
 -- A process that freezes during a purge must not keep its lock.
@@ -7,16 +7,6 @@ SELECT set_config('synchronous_commit', 'off', true),
 
 -- name: row_after
 SELECT 1 FROM {outbox} ORDER BY txid DESC, ordering DESC OFFSET %(rows)s LIMIT 1
-
--- name: all_keys
-SELECT key, value FROM {state} WHERE app = '' AND journal = 'bridge_outbox'
-
--- name: read_keys
-SELECT value FROM {state} WHERE app = '' AND journal = 'bridge_outbox' AND key = %(key)s
-
--- name: write_keys
-INSERT INTO {state} (app, journal, key, value) VALUES ('', 'bridge_outbox', %(key)s, %(value)s)
-ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: newest_to_go
 -- The newest released row that is followed by at least as many rows as must be kept. ORDER BY

@@ -13,6 +13,9 @@ SELECT key, value FROM {state}
 WHERE app = %(app)s AND journal = %(journal)s AND starts_with(key, 'witness')
 ORDER BY key FOR UPDATE
 
+-- name: read
+SELECT key, value FROM {state} WHERE app = %(app)s AND journal = %(journal)s
+
 -- name: get
 SELECT value FROM {state} WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s
 

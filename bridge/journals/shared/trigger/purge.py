@@ -5,6 +5,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Generic, TypeVar
 
 from bridge.core.model.cursor import Cursor
@@ -55,7 +56,7 @@ class SqlOutbox(LazyConnection[Handle]):
     def purged_keys(self) -> list[RowKey]:
         """Return the keys of the events that were purged last, oldest first."""
         with self._session() as conn:
-            return keys_in(dict(self._run(conn, "all_keys")))
+            return keys_in(self._outbox_state.get_all(conn))
 
     def is_registered(self) -> bool:
         """Return whether this reader has a checkpoint, as it does once it has read the outbox."""
@@ -65,13 +66,17 @@ class SqlOutbox(LazyConnection[Handle]):
     def renumbering(self) -> Renumbering | None:
         """Return what `renumber` has stored for this reader."""
         with self._session() as conn:
-            found = self._run(conn, "read_keys", key=self._renumbering_key)
-        return Renumbering.parse(found[0][0]) if found else None
+            found = self._outbox_state.get(conn, self._renumbering_key)
+        return None if found is None else Renumbering.parse(found)
 
     def renumber(self, numbers: Renumbering) -> None:
         """Store the numbers with the outbox's own state, so that any app's uninstall drops them."""
         with self._session() as conn, self._state.locked(conn):
-            self._run(conn, "write_keys", key=self._renumbering_key, value=numbers.text)
+            self._outbox_state.put(conn, self._renumbering_key, numbers.text)
+
+    @property
+    def _outbox_state(self) -> SqlState[Handle]:
+        return self._state.of_table("bridge_outbox")
 
     @property
     def _renumbering_key(self) -> str:
@@ -92,12 +97,9 @@ class SqlOutbox(LazyConnection[Handle]):
 
     def _keep_keys(self, conn: Handle, keys: Sequence[RowKey]) -> None:
         """Record the keys of the deleted rows, in the deleting transaction and in their order."""
-
-        def stored(key: str) -> str | None:
-            return next((value for (value,) in self._run(conn, "read_keys", key=key)), None)
-
+        stored = partial(self._outbox_state.get, conn)
         for key, value in appended(stored, keys).items() if keys else ():
-            self._run(conn, "write_keys", key=key, value=value)
+            self._outbox_state.put(conn, key, value)
 
     def _released(self, conn: Handle) -> tuple[list[str], frozenset[ParkedRange]]:
         """Return each reader's released position, and the parked events that must stay.

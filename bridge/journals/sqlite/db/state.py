@@ -55,9 +55,6 @@ class SqliteState(SqlState[sqlite3.Connection]):
         """Raise `OperatorError` if the trigger may have missed rows since the id was `system`."""
         require_uninterrupted(self.display_name, system, read_state(conn, "", self.display_name))
 
-    def read(self, conn: sqlite3.Connection) -> dict[str, str]:
-        return read_state(conn, *self.relay)
-
     def update(self, conn: sqlite3.Connection, change: StateChange) -> None:
         with immediate(conn):
             write_state(conn, self.relay, change(self.read(conn)), once=False)

@@ -3,16 +3,6 @@
 -- name: row_after
 SELECT 1 FROM bridge_outbox ORDER BY ordering DESC LIMIT 1 OFFSET :rows
 
--- name: all_keys
-SELECT key, value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox'
-
--- name: read_keys
-SELECT value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox' AND key = :key
-
--- name: write_keys
-INSERT INTO bridge_state (app, journal, key, value) VALUES ('', 'bridge_outbox', :key, :value)
-ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
-
 -- name: page_table
 CREATE TEMP TABLE IF NOT EXISTS bridge_page (
   ordering INTEGER PRIMARY KEY, persistence_id TEXT, sequence_nr INTEGER,
