@@ -35,21 +35,7 @@ content.
 
 
 class BinlogSource(MysqlSource):
-    def __init__(
-        self,
-        url: str,
-        table: MysqlTable,
-        cursor: Cursor | None,
-        max_payload_bytes: int | None = None,
-    ) -> None:
-        super().__init__(url, table, cursor, max_payload_bytes)
-        self._url = url
-        self._listed_from: BinlogPosition | None = None
-        try:
-            self._list_after(cursor)
-        except BaseException:
-            self.close()
-            raise
+    _listed_from: BinlogPosition | None = None
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """Fall back to every row if the log since `earlier` is gone."""
@@ -67,6 +53,7 @@ class BinlogSource(MysqlSource):
         self._session.rows(self._sql.get("binlog", "create_listed"))
         super()._begin()
         self._until = end_at_snapshot(self._session)
+        self._list_after(self._cursor)
 
     def _list_after(self, cursor: Cursor | None) -> None:
         """List the keys committed after a cursor, up to the snapshot."""

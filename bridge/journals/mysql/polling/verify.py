@@ -61,6 +61,7 @@ class MysqlSource(SqlSource):
         cursor: Cursor | None,
         max_payload_bytes: int | None = None,
     ) -> None:
+        self._url = url
         self._table = table
         super().__init__(table.table, table.layout, cursor, has_outbox=table.install is not None)
         self._session = connect(url, f"verifying journal {table.table}")
@@ -242,7 +243,20 @@ class MysqlSource(SqlSource):
         return {"entities": entities, "raw_ids": [self._sql.raw_id(one) for one in entities]}
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
-        return _state_by_id(cursor, row)
+        """Return a row's state at `cursor`; a row without an id belongs to the backfill."""
+        pid, seq, _, id_, time, _, purged = row[:7]
+        if seq is None:
+            return RowState.UNIDENTIFIED if row[-1] else RowState.NOT_COPIED
+        position, origin = position_and_origin(cursor)
+        if id_ is not None:
+            return state_by_id(id_, position, origin)
+        if isinstance(position, GapsPosition):
+            # Only a relay with `start: now` has skipped the backfill.
+            skipped = isinstance(origin, GapsPosition)
+            if skipped:
+                return RowState.BEFORE_START
+            return RowState.PURGED if purged else RowState.EXPECTED
+        return state_in_backfill(position, (pid, seq), time)
 
     def _id_as_in_journal(self) -> str:
         """Return SQL for a copy's id in the journal's own type, character set and collation."""
@@ -254,20 +268,3 @@ class MysqlSource(SqlSource):
         if column is None or column.collation is None:
             return text
         return f"CONVERT({text} USING {column.charset}) COLLATE {column.collation}"
-
-
-def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
-    """Return a row's state at `cursor`; a row without an id belongs to the backfill."""
-    pid, seq, _, id_, time, _, purged = row[:7]
-    if seq is None:
-        return RowState.UNIDENTIFIED if row[-1] else RowState.NOT_COPIED
-    position, origin = position_and_origin(cursor)
-    if id_ is not None:
-        return state_by_id(id_, position, origin)
-    if isinstance(position, GapsPosition):
-        # Only a relay with `start: now` has skipped the backfill.
-        skipped = isinstance(origin, GapsPosition)
-        if skipped:
-            return RowState.BEFORE_START
-        return RowState.PURGED if purged else RowState.EXPECTED
-    return state_in_backfill(position, (pid, seq), time)

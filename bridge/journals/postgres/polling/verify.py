@@ -69,6 +69,7 @@ class PostgresSource(SqlSource):
         cursor: Cursor | None,
         max_payload_bytes: int | None = None,
     ) -> None:
+        self._url = url
         self._table = table
         self._max_payload_bytes = max_payload_bytes
         self._numbers = count()

@@ -27,26 +27,7 @@ _FILE = "verify"
 
 
 class PostgresWalSource(PostgresSource):
-    def __init__(
-        self,
-        url: str,
-        table: JournalTable,
-        cursor: Cursor | None,
-        max_payload_bytes: int | None = None,
-    ) -> None:
-        super().__init__(url, table, cursor, max_payload_bytes)
-        self._url = url
-        self._listed_from: WalPosition | None = None
-        try:
-            if cursor is None:  # every row is pending, and the slot may have advanced
-                with self._errors():
-                    database, slot = require_slot(self._conn, self._table)
-                    require_undamaged(table.display_name, slot, database.slot_status())
-            else:
-                self._list_after(_wal_position(cursor))
-        except BaseException:
-            self.close()
-            raise
+    _listed_from: WalPosition | None = None
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """Fall back to every row if the WAL since `earlier` is gone."""
@@ -61,6 +42,11 @@ class PostgresWalSource(PostgresSource):
         self._conn.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         self._conn.execute(compose(_FILE, "create_listed").encode())
         self._conn.execute("SET TRANSACTION READ ONLY")
+        if self._cursor is None:  # every row is pending, and the slot may have advanced
+            database, slot = require_slot(self._conn, self._table)
+            require_undamaged(self._display_name, slot, database.slot_status())
+        else:
+            self._list_after(_wal_position(self._cursor))
 
     def _list_after(self, start: WalPosition | None) -> None:
         """List the keys committed after a position; None: after the backfill."""
