@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 from bridge.journals.mysql.binlog.setup.checks import check_dump, check_retention
 from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
-from bridge.journals.mysql.binlog.setup.start import forget, renew_start
+from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
@@ -60,7 +60,7 @@ class MysqlInstaller(Installer):
             if self._table.numbers_events:
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
             elif self._table.reader is not None:
-                renew_start(session, self._url, self._table, ddl.statements)
+                KeyedStart(session, self._url, self._table, ddl.statements).renew()
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         """`bridge_state` is dropped only if it is empty afterwards."""
@@ -82,7 +82,7 @@ class MysqlInstaller(Installer):
             if engine_of(session, STATE_TABLE) is None:
                 return
             if self._table.reader is not None and engine_of(session, BEFORE_TABLE) is not None:
-                forget(session, self._relay)
+                BinlogStart(session, self._url, self._table, ddl.statements).forget()
                 if session.value(load("binlog", "before_is_empty")):
                     session.rows(load("binlog", "drop_before"))
             self._execute(session, ddl.delete_relay_state(self._relay))

@@ -11,16 +11,12 @@ from bridge.journals.mysql.binlog.setup.numbered_start import (
     request_start,
 )
 from bridge.journals.mysql.binlog.setup.reset_detector import require_same_log
-from bridge.journals.mysql.binlog.setup.start import (
-    PURGED,
-    DeletedEvents,
-    is_available,
-    start_position,
-)
+from bridge.journals.mysql.binlog.setup.start import PURGED, BinlogStart, start_position
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.table import STATE_TABLE
+from bridge.journals.mysql.setup.ddl import Ddl
 from bridge.journals.mysql.setup.inspect import check_primary
 from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.ports.findings import refuse
@@ -80,7 +76,7 @@ class BinlogInstaller(MysqlInstaller):
         with self._connection() as (session, ddl):
             numbering = numbering_of(session, self._relay)
             is_same_start = numbering is not None and numbering.start == self._start
-            if is_same_start and self._continues(session, position.taken):
+            if is_same_start and self._continues(session, ddl, position.taken):
                 refuse(check_primary(session))
                 request_start(session, self._relay, PURGED)
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
@@ -90,23 +86,23 @@ class BinlogInstaller(MysqlInstaller):
             if (began := self._began(session)) is None:
                 return 0
             since = position if isinstance(position, BinlogPosition) else BinlogPosition(began)
-            if not self._continues(session, since.taken):
+            if not self._continues(session, ddl, since.taken):
                 since = BinlogPosition(oldest_retained(session))
-            deleted = DeletedEvents(session, self._url, self._table, ddl.statements)
-            return deleted.count(since, end_now(session))
+            start = BinlogStart(session, self._url, self._table, ddl.statements)
+            return start.count_deleted(since, end_now(session))
 
     def skipped_by_new_cursor(self, position: Position | None) -> int:
         if self._table.numbers_events or not isinstance(position, BinlogPosition):
             return 0
         with self._connection() as (session, ddl):
             began = self._began(session)
-            if began is None or not self._continues(session, position.taken):
+            if began is None or not self._continues(session, ddl, position.taken):
                 return 0
-            deleted = DeletedEvents(session, self._url, self._table, ddl.statements)
-            return deleted.count(position, began, SkippedEntries(began))
+            start = BinlogStart(session, self._url, self._table, ddl.statements)
+            return start.count_deleted(position, began, SkippedEntries(began))
 
     def log_gap(self, position: Position | None) -> str | None:
-        with self._connection() as (session, _):
+        with self._connection() as (session, ddl):
             if (began := self._began(session)) is None:
                 return None
             taken = position.taken if isinstance(position, BinlogPosition) else None
@@ -115,11 +111,11 @@ class BinlogInstaller(MysqlInstaller):
                 return gap.why
             if taken is not None and not end_now(session).covers(taken):
                 return None  # a restored database: the cursor has read all that it has
-            if taken is not None and self._continues(session, taken):
+            if taken is not None and self._continues(session, ddl, taken):
                 return None
             # After a failover the cursor may be in another history, while the whole log is there.
             is_after_start = taken is None or taken.covers(began)
-            return None if is_after_start and self._continues(session, began) else PURGED
+            return None if is_after_start and self._continues(session, ddl, began) else PURGED
 
     def accept_log_gap(self) -> None:
         with self._connection() as (session, _):
@@ -129,9 +125,9 @@ class BinlogInstaller(MysqlInstaller):
     def _began(self, session: MysqlSession) -> GtidState | None:
         return start_position(session, self._relay) if engine_of(session, STATE_TABLE) else None
 
-    def _continues(self, session: MysqlSession, taken: GtidState) -> bool:
+    def _continues(self, session: MysqlSession, ddl: Ddl, taken: GtidState) -> bool:
         try:
             require_same_log(session, self._relay, self._table.table)
         except OperatorError:
             return False
-        return is_available(session, self._url, self._table, taken)
+        return BinlogStart(session, self._url, self._table, ddl.statements).is_available(taken)

@@ -20,19 +20,14 @@ from bridge.journals.mysql.binlog.setup.start import (
     PURGED,
     RESET,
     STOPPED_AT,
-    add_keys,
+    BinlogStart,
     discard_start,
-    forget_keys,
-    forget_reset_log,
-    is_available,
     open_snapshot,
     start_position,
 )
-from bridge.journals.mysql.binlog.stream.reader import pending_keys
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
-from bridge.journals.mysql.db.statements import MysqlStatements, load
-from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
 from bridge.journals.ports.outbox_table import MARKS_KEY
 from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering, digested_columns
@@ -76,18 +71,8 @@ def require_numbering(session: MysqlSession, reader: tuple[str, str], known: Num
         )
 
 
-class NumberedStart:
-    """The part of `bridge init` that sets the start position."""
-
-    def __init__(
-        self, session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
-    ) -> None:
-        self._session = session
-        self._url = url
-        self._table = table
-        self._sql = sql
-        self._reader = app, journal = table.reader or ("", "")
-        self._named = {"app": app, "journal": journal}
+class NumberedStart(BinlogStart):
+    """The start of a table without sequence numbers: the backfill lists digests."""
 
     def renew(self, start: str) -> None:
         """Set the start position, unless there is one that no reader has found unusable.
@@ -95,13 +80,13 @@ class NumberedStart:
         If this is interrupted, no new cursor starts until it is run again.
         """
         session, reader = self._session, self._reader
-        if forget_reset_log(session, reader, self._table.table):
+        if self._forget_reset_log():
             discard_start(session, reader, RESET)
         state = read_state(session, *reader)
         if {BEGAN, NUMBERING_KEY} <= state.keys() and not {_REQUESTED, ABANDONED} & state.keys():
             return
         request_start(session, reader, "`bridge init` has not finished")
-        forget_keys(session, reader)
+        self._forget_keys()
         was_reset = state.get(ABANDONED) == RESET
         retained = None if was_reset else self._retained()
         with open_snapshot(session, self._url) as (snapshot, seen, until):
@@ -127,7 +112,7 @@ class NumberedStart:
         if began is None or numbering_of(self._session, self._reader) is None:
             return None
         for since in (began, oldest_retained(self._session)):
-            if since.covers(began) and is_available(self._session, self._url, self._table, since):
+            if since.covers(began) and self.is_available(since):
                 return since
         return None
 
@@ -160,7 +145,7 @@ class NumberedStart:
         listed_by = None
         for block in snapshot.blocks(statement, BLOCK_ROWS):
             keys = [(key, number) for (key,), number in zip(block, count(last + 1), strict=False)]
-            add_keys(session, self._reader, keys)
+            self._add_keys(keys)
             last += len(keys)
             listed_by = digested_columns(self._table.layout)
         return Numbering(start, last, listing.floor, listed_by)
@@ -176,7 +161,6 @@ class NumberedStart:
 
     def _remove_logged(self, since: GtidState, until: GtidState, skipped: SkippedEntries) -> None:
         """Take the rows that were inserted between two positions out of the backfill."""
-        session, position = self._session, BinlogPosition(since)
-        keys = pending_keys(session, self._url, self._table, position, until, skipped)
+        keys = self._logged_digests(BinlogPosition(since), until, skipped)
         while block := list(islice(keys, BLOCK_ROWS)):
-            session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})
+            self._session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})

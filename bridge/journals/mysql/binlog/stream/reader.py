@@ -30,7 +30,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.log.silence import LogSilence
 
-__all__ = ["LogPage", "LogReader", "open_log", "pending_keys", "pending_rows"]
+__all__ = ["LogPage", "LogReader", "open_log", "pending_rows"]
 
 READ_S = 0.5
 """How long to wait for rows while the log holds only other tables' transactions."""
@@ -303,31 +303,19 @@ def pending_rows(
     position: BinlogPosition,
     until: GtidState,
     skipped: SkippedEntries | None = None,
+    *,
+    as_keys: bool = False,
 ) -> Iterator[JournalRow]:
     """Yield the rows of all transactions after `position`, up to the GTID set `until`.
+
+    Args:
+        as_keys: see `RowEvaluator`.
 
     Raises:
         GoneError: some of them are no longer in the binary log.
     """
-    yield from _rows_until(open_log(session, url, table, _BLOCK, skipped=skipped), position, until)
-
-
-def pending_keys(
-    session: MysqlSession,
-    url: str,
-    table: MysqlTable,
-    position: BinlogPosition,
-    until: GtidState,
-    skipped: SkippedEntries | None = None,
-) -> Iterator[str]:
-    """Do as `pending_rows`, but yield the keys of events without sequence numbers."""
-    log = open_log(session, url, table, _WHOLE_VALUES, as_keys=True, skipped=skipped)
-    for row in _rows_until(log, position, until):
-        yield row.persistence_id
-
-
-def _rows_until(log: LogReader, position: BinlogPosition, until: GtidState) -> Iterator[JournalRow]:
-    with closing(log):
+    limits = _WHOLE_VALUES if as_keys else _BLOCK
+    with closing(open_log(session, url, table, limits, as_keys=as_keys, skipped=skipped)) as log:
         reached = position.taken.covers(until)
         while not reached:
             rows, position, reached = log.read(position, until)
