@@ -47,34 +47,11 @@ _COMPRESSED_QUERY = 165
 _QUERIES = (_QUERY, _LOAD_DATA, _COMPRESSED_QUERY)
 _WRITE_ROWS = (23, 30, 166, 169)
 _BEGINS, _ENDS = (_MARIADB_GTID, _GTID), (_XID, _XA_PREPARE)
-_HARMLESS = frozenset(
-    {
-        3,
-        5,
-        13,
-        14,
-        15,
-        17,
-        24,
-        25,
-        27,
-        29,
-        31,
-        32,
-        35,
-        39,
-        41,
-        160,
-        161,
-        163,
-        164,
-        167,
-        168,
-        170,
-        171,
-    }
-)
-"""Updates and deletes, heartbeats, variables of statements, and events about the log's files."""
+_UPDATES_AND_DELETES = (24, 25, 31, 32, 39, 167, 168, 170, 171)
+_HEARTBEATS = (27, 41)
+_STATEMENT_CONTEXT = (5, 13, 14, 17, 29, 160)
+_ABOUT_FILES = (3, 15, 35, 161, 163, 164)
+_HARMLESS = frozenset({*_UPDATES_AND_DELETES, *_HEARTBEATS, *_STATEMENT_CONTEXT, *_ABOUT_FILES})
 
 _QUERY_HEADER = struct.Struct("<8xB2xH")
 
