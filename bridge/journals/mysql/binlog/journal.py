@@ -110,7 +110,7 @@ class BinlogJournal:
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
         session = self._connect(cursor is not None and isinstance(cursor.position, BinlogPosition))
-        try:
+        with session.closed_on_error():
             require_primary(session)
             require_fit(session, self._table)
             end = end_of_log(session)
@@ -121,9 +121,6 @@ class BinlogJournal:
                 note_event(session, self._reader, end)
             self._open = live = self._prepare(session)
             self._next_check_s = time.monotonic() + CHECK_PERIOD_S
-        except BaseException:
-            session.close()
-            raise
         self._timeline = identity.timeline
         if cursor is not None and cursor.identity.timeline != identity.timeline:
             with self._requesting_start(session, cursor.position):
@@ -192,13 +189,10 @@ class BinlogJournal:
         """Replace the session of the backfill: mysqlclient cannot change its time limit."""
         self.close()
         session = self._connect(follows_log=True)
-        try:
+        with session.closed_on_error():
             require_primary(session, self._timeline)
             require_same_log(session, self._reader, self._table.table)
             self._open = self._prepare(session)
-        except BaseException:
-            session.close()
-            raise
         return self._open
 
     def _prepare(self, session: MysqlSession) -> _Open:

@@ -6,7 +6,6 @@ stale result makes the relay back off.
 """
 
 import time
-from collections.abc import Callable
 from random import Random
 
 from bridge.core.model.backoff import Backoff
@@ -35,25 +34,17 @@ class TransactionList:
 
     Args:
         session: must not be in a transaction during a query.
-        clock_ms: a monotonic clock.
-        random: adds jitter, so that several relays do not query together.
     """
 
-    def __init__(
-        self,
-        session: MysqlSession,
-        clock_ms: Callable[[], float] = lambda: time.monotonic() * 1_000,
-        random: Random | None = None,
-    ) -> None:
+    def __init__(self, session: MysqlSession) -> None:
         self._session = session
-        self._clock_ms = clock_ms
-        self._random = random or Random()
+        self._random = Random()  # adds jitter, so that several relays do not query together
         self._stale = 0
         self._next_ms = 0.0
 
     def writing(self) -> frozenset[int] | None:
         """Return the ids of the transactions that have changed rows; None if unknown for now."""
-        if self._clock_ms() < self._next_ms:
+        if time.monotonic() * 1_000 < self._next_ms:
             return None
         found = self._query()
         self._stale = 0 if found is not None else self._stale + 1
@@ -65,7 +56,7 @@ class TransactionList:
                 consequence="ids of rolled-back events are polled for until it is refreshed",
             )
         pause_ms = _PAUSE.delay_ms(1 + self._stale)
-        self._next_ms = self._clock_ms() + pause_ms * self._random.uniform(1.0, 2.0)
+        self._next_ms = time.monotonic() * 1_000 + pause_ms * self._random.uniform(1.0, 2.0)
         return found
 
     def _query(self) -> frozenset[int] | None:

@@ -171,6 +171,15 @@ class MysqlSession:
         if self._connection.open:
             self._connection.close()
 
+    @contextmanager
+    def closed_on_error(self) -> Iterator[None]:
+        """Close the session if the block, which sets it up, raises."""
+        try:
+            yield
+        except BaseException:
+            self.close()
+            raise
+
     def __enter__(self) -> "MysqlSession":
         return self
 
@@ -204,13 +213,10 @@ def connect(url: str, doing: str, silence: LogSilence | None = None) -> MysqlSes
         doing, silence: see `MysqlSession`.
     """
     session = MysqlSession(current_url(url), doing, silence)
-    try:
+    with session.closed_on_error():
         time_limit = "max_statement_time" if session.is_mariadb else "max_execution_time"
         for setting in (f"SET SESSION {time_limit} = 0", *_SETTINGS):
             session.rows(setting)
-    except BaseException:
-        session.close()
-        raise
     return session
 
 

@@ -93,11 +93,8 @@ class MysqlDatabase:
 
     def connect(self) -> None:
         session = connect(self._url, f"journal {self.display_name}")
-        try:
+        with session.closed_on_error():
             self._open = self._prepare(session)
-        except BaseException:
-            session.close()
-            raise
 
     def _prepare(self, session: MysqlSession) -> _Open:
         require_primary(session)
@@ -157,16 +154,14 @@ class MysqlDatabase:
         self._state.put(self._live().session, SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        live = self._live()
-        return live.session.rows(live.sql.get("read", "newest"), {"limit": limit})
+        return self._query("newest", limit=limit)
 
     def handed_out(self) -> int | None:
         """Return None: AUTO_INCREMENT may go down when the server restarts."""
         return None
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        live = self._live()
-        return live.session.rows(live.sql.get("read", "with_ids"), {"ids": json.dumps(ids)})
+        return self._query("with_ids", ids=json.dumps(ids))
 
     def highest(self) -> int:
         live = self._live()
@@ -180,9 +175,7 @@ class MysqlDatabase:
         return int(self._live().session.value("SELECT @@GLOBAL.auto_increment_increment"))
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
-        live = self._live()
-        params = {"up_to": up_to, "limit": limit}
-        found = live.session.rows(live.sql.get("read", "newest_gaps"), params)
+        found = self._query("newest_gaps", up_to=up_to, limit=limit)
         return [(int(first), int(last)) for first, last in found]
 
     def read(
@@ -225,9 +218,7 @@ class MysqlDatabase:
         return live.rows.page(*live.sql.for_entity(name, persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
-        live = self._live()
-        params = {"up_to": up_to, "limit": limit}
-        found = live.session.rows(live.sql.get("read", "recent"), params)
+        found = self._query("recent", up_to=up_to, limit=limit)
         self._last_row = found[0] if found else None
         return [
             RowKey(pid, nr)
@@ -257,8 +248,7 @@ class MysqlDatabase:
         ids = [row.place[0] for row in page.rows if row.persistence_id == REPEATED]
         if not (ids and self._table.has_keys):
             return page
-        live = self._live()
-        found = live.session.rows(live.sql.get("read", "repeated"), {"ids": json.dumps(ids)})
+        found = self._query("repeated", ids=json.dumps(ids))
         keys = {id_: RowKey(pid, number) for id_, pid, number in found}
         rows = [row for row in page.rows if row.place[0] not in keys]
         return replace(page, rows=rows, repeated=[*page.repeated, *keys.values()])
@@ -294,6 +284,10 @@ class MysqlDatabase:
             require_same_event(self.display_name, earlier, (earlier[0], pid, number))
         self._server = server
         self._last_row = (*row.place, *row[:2])
+
+    def _query(self, name: str, **params: object) -> Sequence[tuple[Any, ...]]:
+        live = self._live()
+        return live.session.rows(live.sql.get("read", name), params)
 
     def _live(self) -> _Open:
         if self._open is None:

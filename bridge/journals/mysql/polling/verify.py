@@ -65,15 +65,12 @@ class MysqlSource(SqlSource):
         self._table = table
         super().__init__(table.table, table.layout, cursor, has_outbox=table.install is not None)
         self._session = connect(url, f"verifying journal {table.table}")
-        try:
+        with self._session.closed_on_error():
             found = columns(self._session, table.table)
             self._sql = MysqlStatements(table, exact_collation(self._session), columns=found)
             self._id_column = found.get(table.layout.persistence_id[0])
             self._parts = self._fragments(max_payload_bytes)
             self._begin()
-        except BaseException:
-            self._session.close()
-            raise
 
     def _accepts(self, position: Position) -> bool:
         return isinstance(position, GapsPosition | BackfillPosition)
