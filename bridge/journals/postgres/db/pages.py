@@ -8,14 +8,15 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import BackfillPosition, Position, SortKey
 from bridge.core.model.rows import JournalRow, Page
-from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.catch_up import CatchUpCursor
 from bridge.journals.postgres.db.durability import Barrier
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import fetch_all, take_rows
 from bridge.journals.shared.rows.raw import SORT_KEY, RawRow
 
-__all__ = ["PostgresPageReader", "read_backfill"]
+__all__ = [
+    "PostgresPageReader",
+]
 
 
 class PostgresPageReader:
@@ -31,17 +32,23 @@ class PostgresPageReader:
         conn: Connection[TupleRow],
         catch_up: Connection[TupleRow],
         queries: ReadQueries,
-        limits: PageLimits,
     ) -> None:
         self._conn = conn
         self._cursor = CatchUpCursor(catch_up)
         self._queries = queries.on(conn)
-        self._limits = limits
+        self._limits = queries.limits
         self._at: BackfillPosition | None = None
         self._buffer: list[RawRow] = []
         self._more = False
 
-    def read(self, position: BackfillPosition) -> tuple[list[JournalRow], SortKey | None]:
+    def read(self, position: BackfillPosition, barrier: Barrier, then: Position) -> Page:
+        """Return a durable page; `then` is the position after the last one."""
+        rows, last = self._next_rows(position)
+        log = barrier.wait_for_current(self._conn) if rows else None
+        end: Position = then if last is None else position.after_row(last)
+        return Page(rows, position, end, drained=False, log=barrier.log(log))
+
+    def _next_rows(self, position: BackfillPosition) -> tuple[list[JournalRow], SortKey | None]:
         """Return the rows after `position`, and the sort key to resume from; None at the end."""
         if self._at != position:
             self._open(position)
@@ -76,17 +83,3 @@ class PostgresPageReader:
         if len(block) < count:
             self._more = False
             self._cursor.close()
-
-
-def read_backfill(
-    conn: Connection[TupleRow],
-    pages: PostgresPageReader,
-    barrier: Barrier,
-    position: BackfillPosition,
-    then: Position,
-) -> Page:
-    """Return a page of the backfill; `then` is the position after its last page."""
-    rows, last = pages.read(position)
-    log = barrier.wait_for_current(conn) if rows else None
-    end: Position = then if last is None else position.after_row(last)
-    return Page(rows, position, end, drained=False, log=barrier.log(log))

@@ -25,7 +25,7 @@ from bridge.journals.postgres.db.table_expressions import (
 from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
 from bridge.journals.shared.rows.raw import CONTENT_TYPE, RawRow, key_of
 
-__all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition"]
+__all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition", "sort_key_params"]
 
 _FILE = "read"
 INFINITE_BYTES = 2**31 - 1
@@ -71,7 +71,7 @@ class ReadQueries:
         codec: str | None = None,
     ) -> None:
         self._table = table
-        self._limits = limits
+        self.limits = limits
         self._all_is_backfill = all_is_backfill
         self._codec = codec
         fitting = max(1024, 4 * limits.max_bytes // limits.max_rows)
@@ -98,7 +98,7 @@ class ReadQueries:
         if codec == self._codec:
             return self
         backfill = self._all_is_backfill
-        return ReadQueries(self._table, self._limits, all_is_backfill=backfill, codec=codec)
+        return ReadQueries(self._table, self.limits, all_is_backfill=backfill, codec=codec)
 
     @property
     def has_backfill(self) -> bool:
@@ -128,7 +128,7 @@ class ReadQueries:
             is_backfill=self.is_backfill,
             keyset=self._keyset(f"backfill_{order}_keyset", position.after),
         )
-        return Query(text, {**self._inline, **_sort_key(position.after)})
+        return Query(text, {**self._inline, **sort_key_params(position.after)})
 
     def window_keys(self, position: WindowPosition) -> Query:
         """Select the sort key and then the location of each remaining row of the window."""
@@ -140,7 +140,9 @@ class ReadQueries:
         """Select the window's rows at these locations, from `position` up to the key `last`."""
         query = self._window("window_rows", position)
         array = '{"' + '","'.join(locations) + '"}'
-        return Query(query.text, {**query.params, **_sort_key(last, "last"), "locations": array})
+        return Query(
+            query.text, {**query.params, **sort_key_params(last, "last"), "locations": array}
+        )
 
     def entity(self, persistence_id: str, first: int, last: int) -> Query:
         """Select an entity's events with sequence numbers from `first` to `last`."""
@@ -172,8 +174,8 @@ class ReadQueries:
             "first": number,
             "last": number,
             "location": location if self._codec is None else location.decode(),
-            "max_payload": self._limits.event.payload_bytes,
-            "max_metadata": self._limits.event.metadata_bytes,
+            "max_payload": self.limits.event.payload_bytes,
+            "max_metadata": self.limits.event.metadata_bytes,
         }
         originals = [self._journal] if self._table.install == "outbox" else []
         for found in (sql.SQL(load(_FILE)["at_location"]), _entity(pid)):
@@ -206,7 +208,7 @@ class ReadQueries:
         queries = [Query(compose(_FILE, "recent", **self._names), params)]
         if position.after is not None:
             text = compose(_FILE, "window_resumed", **self._names)
-            queries.insert(0, Query(text, {**params, **_sort_key(position.after)}))
+            queries.insert(0, Query(text, {**params, **sort_key_params(position.after)}))
         return queries
 
     def _window(self, name: str, position: WindowPosition) -> Query:
@@ -220,7 +222,7 @@ class ReadQueries:
                 keyset=self._keyset("window_keyset", position.after),
                 **self._names,
             )
-        params = {**self._inline, **_snapshots(position), **_sort_key(position.after)}
+        params = {**self._inline, **_snapshots(position), **sort_key_params(position.after)}
         span = (position.new or position.old).xmax - _lowest(position)
         is_routine = position.after is None and span <= _ROUTINE_TRANSACTIONS
         return Query(self._window_texts[kind], params, is_routine)
@@ -284,5 +286,6 @@ def _array(snapshot: PgSnapshot) -> str:
     return "{" + ",".join(map(str, sorted(snapshot.xip))) + "}"
 
 
-def _sort_key(key: SortKey | None, name: str = "after") -> dict[str, Any]:
+def sort_key_params(key: SortKey | None, name: str = "after") -> dict[str, Any]:
+    """Return the parts of a sort key as numbered parameters."""
     return {f"{name}_{i}": part for i, part in enumerate(key or ())}

@@ -11,7 +11,7 @@ from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.journals.postgres.db.catalog import relation_oids
 from bridge.journals.postgres.db.connection import connect, database_errors
-from bridge.journals.postgres.db.read_queries import backfill_condition
+from bridge.journals.postgres.db.read_queries import backfill_condition, sort_key_params
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
@@ -168,7 +168,7 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
             **self._names,
         )
         both = backfill if self._table.reader is not None else f"{backfill} UNION ALL {ordered}"
-        return both, _sort_key(after)
+        return both, sort_key_params(after)
 
     def _after_snapshot(self, position: WindowPosition) -> _Fragment:
         """Select the rows that the snapshot does not see, except its window's published part."""
@@ -179,7 +179,7 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
         }
         if position.new is not None and position.after is not None:
             published = sql.SQL(compose(_FILE, "not_published", **self._names))
-            params |= {"new": str(position.new), **_sort_key(position.after)}
+            params |= {"new": str(position.new), **sort_key_params(position.after)}
         text = compose(_FILE, "rows_after_snapshot", published=published, **self._names)
         return text, params
 
@@ -203,7 +203,3 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
             # Each time: this connection outlives `bridge init` and `bridge uninstall`.
             self._table = self._state.locate(conn)
             yield conn
-
-
-def _sort_key(after: tuple[int | str, ...] | None) -> dict[str, Any]:
-    return {f"after_{i}": part for i, part in enumerate(after or ())}

@@ -23,7 +23,7 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
-from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
+from bridge.journals.postgres.db.pages import PostgresPageReader
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
@@ -91,8 +91,8 @@ class PostgresJournal(PollingReader):
             _, self._window_end = self._durability.now(conn)  # includes a window that is resumed
             self._own_window = self._empty = None
             self._readers = _Readers(
-                PostgresPageReader(conn, catch_up, self._queries, self._limits),
-                WindowReader(conn, catch_up, self._queries, self._limits, self._options.only),
+                PostgresPageReader(conn, catch_up, self._queries),
+                WindowReader(conn, catch_up, self._queries, self._options.only),
                 RowProbe(conn, self._table, self._watch),
             )
             position = self._first_position(conn) if cursor is None else cursor.position
@@ -107,9 +107,7 @@ class PostgresJournal(PollingReader):
             match position:
                 case BackfillPosition():
                     then, barrier = WindowPosition(GENESIS), self._durability
-                    return watch.guarded(
-                        lambda: read_backfill(conn, readers.backfill, barrier, position, then)
-                    )
+                    return watch.guarded(lambda: readers.backfill.read(position, barrier, then))
                 case WindowPosition():
                     if self._durability.writes:
                         page = self._read_and_commit_marker(conn, position)

@@ -14,7 +14,6 @@ from bridge.core.model.positions import SortKey, WindowPosition
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.errors import UnavailableError
-from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.catch_up import CatchUpCursor
 from bridge.journals.postgres.db.encoding import client_codec
 from bridge.journals.postgres.db.read_queries import ReadQueries
@@ -56,14 +55,13 @@ class WindowReader:
         conn: Connection[TupleRow],
         catch_up: Connection[TupleRow],
         queries: ReadQueries,
-        limits: PageLimits,
         only: Shard | None = None,
     ) -> None:
         self._conn = conn
         self._catch_up = catch_up
         self._cursor = CatchUpCursor(catch_up, one_snapshot=True)
         self._queries = queries.on(conn)
-        self._limits = limits
+        self._limits = limits = queries.limits
         # Where the client decodes ids, an invalid one gets a stand-in, and so another shard.
         self._only = only if only and only.count > 1 and client_codec(conn) is None else None
         self._small = min(limits.max_rows, SHARED_ROWS) if self._only else limits.max_rows

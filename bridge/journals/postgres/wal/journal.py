@@ -25,7 +25,7 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader, LivePage
-from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
+from bridge.journals.postgres.db.pages import PostgresPageReader
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
@@ -220,7 +220,7 @@ class WalJournal(PostgresReader, ABC):
         )
         flush = partial(self._barrier.wait_for_current, conn)
         reader = WalReader(open_stream, decoder, self._limits, flush)
-        pages = PostgresPageReader(conn, catch_up, queries, self._limits)
+        pages = PostgresPageReader(conn, catch_up, queries)
         originals = WalOriginals(self._url, self._label, database, self._limits)
         overtaken = int(database.read_state(OVERTAKEN_KEY) or 0)
         return _Session(
@@ -281,7 +281,7 @@ class WalJournal(PostgresReader, ABC):
         then = WalPosition(
             session.slot.began, 0, session.numbering.last if session.numbering else 0
         )
-        return read_backfill(session.conn, session.pages, self._barrier, position, then)
+        return session.pages.read(position, self._barrier, then)
 
     def _read_log(self, session: _Session, position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:
