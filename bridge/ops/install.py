@@ -9,7 +9,7 @@ from bridge.core.model.cursor import furthest_behind
 from bridge.errors import BridgeError, SetupError, shortened
 from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.outbox_table import Marks
-from bridge.journals.ports.purgeable_start import HasPurgeableStart
+from bridge.journals.ports.start import HasPurgeableStart
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark

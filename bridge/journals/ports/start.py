@@ -5,7 +5,7 @@ from typing import Protocol, runtime_checkable
 
 from bridge.core.model.positions import Position
 
-__all__ = ["RecordsStart", "RelistsRows", "StartRecord"]
+__all__ = ["HasPurgeableStart", "RecordsStart", "RelistsRows", "StartRecord"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,4 +47,24 @@ class RelistsRows(Protocol):
             position: that of the slowest cursor; None without cursors.
             used: the highest sequence number of the cursors that the database rejects. A new cursor
                 must count from above it, or be refused until `install` has run.
+        """
+
+
+@runtime_checkable
+class HasPurgeableStart(Protocol):
+    """An `Installer` whose `install` keeps a purged start, because cursors may have passed it.
+
+    Its server purges the log without regard to the readers.
+    """
+
+    def is_start_purged(self) -> bool:
+        """Return whether only the cursors can show if the log is still complete."""
+
+    def replace_start_if_purged(self, position: Position | None, /) -> None:
+        """Make the next `install` set a new start, unless the log after the position is there.
+
+        Call it only if `is_start_purged`.
+
+        Args:
+            position: that of the slowest cursor; None without cursors.
         """

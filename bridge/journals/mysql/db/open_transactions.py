@@ -6,16 +6,18 @@ stale result makes the relay back off.
 """
 
 import time
+from collections.abc import Sequence
 from random import Random
 
 from bridge.core.model.backoff import Backoff
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
+from bridge.journals.ports.health import Blocker
 from bridge.journals.shared.restores.witness import new_token
 from bridge.logs import get_logger
 
-__all__ = ["TransactionList", "can_list_transactions"]
+__all__ = ["TransactionList", "blockers", "can_list_transactions"]
 
 _log = get_logger("bridge.journals")
 
@@ -77,3 +79,32 @@ def can_list_transactions(session: MysqlSession) -> bool:
     except SetupError:
         return False
     return True
+
+
+def blockers(session: MysqlSession) -> Sequence[Blocker] | None:
+    """Return the open transactions that have changed rows, oldest first; None without privileges.
+
+    The server does not show which tables they have written to.
+    """
+    if not can_list_transactions(session):
+        return None
+    found = session.rows(load("catalog", "blockers"))
+    prepared = ", ".join(
+        _quoted(row[3]) for row in session.rows(load("open_transactions", "prepared"))
+    )
+    return [
+        Blocker(
+            transaction=int(transaction),
+            pid=thread,
+            prepared=prepared if thread is None else None,
+            application=None,
+            user=user,
+            state=state,
+            age_s=float(age_s),
+        )
+        for transaction, thread, user, state, age_s in found
+    ]
+
+
+def _quoted(transaction_id: bytes | str) -> str:
+    return transaction_id if isinstance(transaction_id, str) else transaction_id.decode("latin-1")

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
-from bridge.journals.mysql.db.blockers import blockers
+from bridge.journals.mysql.db.open_transactions import blockers
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect

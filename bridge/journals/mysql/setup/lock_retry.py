@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from bridge.errors import SetupError
-from bridge.journals.mysql.db.blockers import blockers
+from bridge.journals.mysql.db.open_transactions import blockers
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.setup.ddl import MysqlStep

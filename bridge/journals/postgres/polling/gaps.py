@@ -14,8 +14,8 @@ from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.catalog import relation
 from bridge.journals.postgres.db.id_holders import Allocation, SequenceHorizon, allocation
+from bridge.journals.postgres.db.pages import read_rows
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
-from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import read_source, with_parameters

@@ -23,9 +23,8 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
-from bridge.journals.postgres.db.pages import PostgresPageReader
+from bridge.journals.postgres.db.pages import PostgresPageReader, read_rows
 from bridge.journals.postgres.db.read_queries import ReadQueries
-from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents

@@ -7,7 +7,7 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.journals.ports.backend import ReaderOptions
-from bridge.journals.postgres.db.commit_barrier import CommitBarrier
+from bridge.journals.postgres.db.commit_markers import CommitBarrier
 from bridge.journals.postgres.db.durability import Barrier, DurabilityBarrier
 from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.table import JournalTable

@@ -16,8 +16,8 @@ from bridge.core.model.sharding import Shard
 from bridge.errors import UnavailableError
 from bridge.journals.postgres.db.catch_up import CatchUpCursor
 from bridge.journals.postgres.db.encoding import client_codec
+from bridge.journals.postgres.db.pages import fetch_all, take_rows
 from bridge.journals.postgres.db.read_queries import ReadQueries
-from bridge.journals.postgres.db.row_fetcher import fetch_all, take_rows
 from bridge.journals.shared.rows.raw import SORT_KEY, RawRow
 
 __all__ = ["WindowPage", "WindowReader"]

@@ -13,7 +13,7 @@ from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.journals.postgres.setup.trigger_level import (
+from bridge.journals.postgres.setup.trigger_check import (
     check_sees_all_rows,
     check_sees_rows_first,
     installed_level,

@@ -19,6 +19,7 @@ from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
 from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
+from bridge.journals.postgres.setup.inspect import server_preconditions, table_preconditions
 from bridge.journals.postgres.setup.install_record import Damage, drift
 from bridge.journals.postgres.setup.install_step import InstallStep, Names
 from bridge.journals.postgres.setup.lock_retry import execute
@@ -28,12 +29,10 @@ from bridge.journals.postgres.setup.placement import (
     require_alone,
     require_same_name,
 )
-from bridge.journals.postgres.setup.preconditions import server_preconditions, table_preconditions
-from bridge.journals.postgres.setup.relay_role import check_relay_role
 from bridge.journals.postgres.setup.repair import unknown_age_query
 from bridge.journals.postgres.setup.required_columns import has_formatted_headers
-from bridge.journals.postgres.setup.trials import check_trigger_needs
-from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
+from bridge.journals.postgres.setup.trials import check_relay_role, check_trigger_needs
+from bridge.journals.postgres.setup.trigger_check import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks

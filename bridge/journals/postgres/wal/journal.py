@@ -25,10 +25,9 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader, LivePage
-from bridge.journals.postgres.db.pages import PostgresPageReader
+from bridge.journals.postgres.db.pages import PostgresPageReader, read_rows
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.reader_base import PostgresReader
-from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.publication.member_watch import MemberWatch

@@ -10,8 +10,13 @@ import psycopg
 import pytest
 
 from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.postgres.db.commit_barrier import CommitBarrier
-from bridge.journals.postgres.db.commit_markers import KEPT_SESSIONS, Marker, MarkerRows, is_covered
+from bridge.journals.postgres.db.commit_markers import (
+    KEPT_SESSIONS,
+    CommitBarrier,
+    Marker,
+    MarkerRows,
+    is_covered,
+)
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.table import JournalTable
