@@ -39,7 +39,6 @@ from bridge.journals.mysql.binlog.setup.start import (
     require_same_start,
     start_position,
 )
-from bridge.journals.mysql.binlog.stream.oversized_rows import WithheldRows
 from bridge.journals.mysql.binlog.stream.parked_rows import BinlogOriginals, logged_originals
 from bridge.journals.mysql.binlog.stream.reader import LogReader, open_log
 from bridge.journals.mysql.db.backfill import MysqlBackfill
@@ -101,7 +100,6 @@ class BinlogJournal:
         self._silence = silence_of(target.relay, options)
         self._query_silence = silence_of(target.relay, options, "responses")
         self._originals = BinlogOriginals(target.url, table, options.limits)
-        self._withheld = WithheldRows(target.url, table, options.limits)
         self._open: _Open | None = None
         self._follows_log = False
         self._next_check_s = 0.0
@@ -130,7 +128,7 @@ class BinlogJournal:
         position = self._first_position(live) if cursor is None else cursor.position
         if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
             require_listed_columns(self._table.table, live.numbering.listed_by, self._table.layout)
-        return Attached(identity, position, self._begin(live, position), self._remap)
+        return Attached(identity, position, self._begin(live, position), self._originals.remap)
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
         """`settle` needs no work: the server sends only durable transactions."""
@@ -175,9 +173,6 @@ class BinlogJournal:
             self._open.log.close()
             self._open.session.close()
             self._open = None
-
-    def _remap(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
-        return self._withheld.fetch(self._originals.remap(copies))
 
     def _connect(self, follows_log: bool) -> MysqlSession:
         """Open a session that allows for the long queries of a backfill, or one that does not."""
@@ -289,7 +284,9 @@ class BinlogJournal:
         )
         if self._table.numbers_events:
             logged = partial(logged_originals, live.log.last_rows)
-            page = replace(counted(page), originals=partial(self._withheld.originals, logged))
+            page = replace(
+                counted(page), originals=partial(self._originals.with_references, logged)
+            )
         late = overtaken(live.session, self._table, page, live.last_skipped)
         return replace(page, late=late) if late else page
 
@@ -337,7 +334,7 @@ class BinlogJournal:
         if live.numbering is None:
             return page
         page = live.backfill.with_missing(page, self._table)
-        originals = partial(self._withheld.originals, self._originals.of_backfill)
+        originals = partial(self._originals.with_references, self._originals.of_backfill)
         return LivePage(**vars(page), originals=originals)
 
     def _live(self) -> _Open:

@@ -3,24 +3,35 @@
 A copy goes through the same evaluator as a row of the log, so a replay obeys the present `columns`.
 Columns whose type or character set cannot be decoded are left out; no layout can read them. Each
 query has its own session: the reader may be prefetching.
+
+A row that is too large to copy gets a reference, and is fetched again. The reference has the row's
+digest, so a replay never takes a row that has replaced it.
 """
 
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from io import BytesIO
 from typing import Any
 
+from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.paging import PageLimits
-from bridge.core.model.rows import JournalRow, Original, original_of
+from bridge.core.model.rows import (
+    JournalRow,
+    Original,
+    UnreadableRow,
+    original_of,
+    persistence_id_bytes,
+)
 from bridge.journals.mysql.binlog.events.rows import RowImage, RowValues, absent_column
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.values import Value, skipper, value_reader
 from bridge.journals.mysql.binlog.stream.conversion import CommittedRow, RowEvaluator
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions
-from bridge.journals.mysql.db.row_fetcher import reading_statements
+from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.log.parked_rows import (
     BACKFILL_BYTES,
@@ -30,6 +41,8 @@ from bridge.journals.shared.log.parked_rows import (
     remapped,
     unfit,
 )
+from bridge.journals.shared.rows.page_builder import Content, take_page
+from bridge.journals.shared.rows.raw import RawFields
 
 __all__ = ["BinlogOriginals", "logged_originals"]
 
@@ -39,6 +52,10 @@ _FORMAT = "mysql-1"
 _BLOCK_ROWS = 100
 
 _Pair = tuple[LoggedColumn, Value]
+_REFERENCE_FORMAT = "mysql-reference-1"
+_GONE = "its row was too large to copy, and the table no longer has it with these `columns`"
+
+_Originals = Callable[[Sequence[JournalRow]], Mapping[int, Original]]
 
 
 def logged_originals(
@@ -64,7 +81,7 @@ class BinlogOriginals:
     def of_backfill(self, events: Sequence[JournalRow]) -> Mapping[int, Original]:
         """Return the originals of those events of the backfill whose rows are still there."""
         originals, room = {}, BACKFILL_BYTES
-        with self._connect() as session:
+        with self._connect("mapping") as session:
             session.rows("SET SESSION time_zone = '+00:00'")  # the log has a TIMESTAMP in UTC
             found = columns(session, self._table.table)
             described = [_described(name, column) for name, column in found.items()]
@@ -86,12 +103,30 @@ class BinlogOriginals:
                         originals[number] = _encoded(list(zip(described, values, strict=True)))
         return originals
 
+    def with_references(
+        self, copied: _Originals, events: Sequence[JournalRow]
+    ) -> Mapping[int, Original]:
+        """Return the originals of `copied`, and references for the oversized rows that it lacks."""
+        partial = [one for one in events if isinstance(one, UnreadableRow) and one.is_partial]
+        huge = {one.sequence_nr for one in partial if one.payload_bytes > BACKFILL_BYTES}
+        others = [one for one in events if one.sequence_nr not in huge]
+        found = dict(copied(others)) if others else {}
+        if lacking := [one for one in partial if one.sequence_nr not in found]:
+            with self._connect("finding") as session:
+                for event in lacking:
+                    if reference := self._reference(session, event):
+                        found[event.sequence_nr] = reference
+        return found
+
     def remap(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
         """Return an event for each copy, by the present `columns` if the copy has its original."""
+        return self._fetch_referenced(self._remap_whole(copies))
+
+    def _remap_whole(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
         rows = [_decoded(original_of(copy)) for copy in copies]
         if not any(rows):
             return copies
-        with self._connect() as session:
+        with self._connect("mapping") as session:
             evaluator = RowEvaluator(session, self._table, self._limits)
             now = columns(session, self._table.table)
             for row in rows:
@@ -110,8 +145,72 @@ class BinlogOriginals:
         committed = CommittedRow(logged, copy.timestamp_ms, ("", 0))
         return remapped(copy, evaluator.events([committed], 0))
 
-    def _connect(self) -> MysqlSession:
-        return connect(self._url, f"mapping parked rows of journal {self._table.table}")
+    def _fetch_referenced(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
+        """Replace each copy that has a reference by the event of that row."""
+        found = {at: original_of(copy) or {} for at, copy in enumerate(copies)}
+        references = {
+            at: one for at, one in found.items() if one.get("format") == _REFERENCE_FORMAT
+        }
+        events = list(copies)
+        if references:
+            with self._connect("finding") as session:
+                for at, reference in references.items():
+                    events[at] = self._referenced_event(session, copies[at], reference)
+        return events
+
+    def _reference(self, session: MysqlSession, event: JournalRow) -> Original | None:
+        """Return None unless exactly one row has the event's id, key and time."""
+        if not (ids := event_ids(self._table.layout, [event])):
+            return None
+        params = {
+            "id": ids[0],
+            "entity": persistence_id_bytes(event.persistence_id),
+            "any_entity": event.persistence_id.startswith(STAND_IN_PREFIX),
+            "time": event.timestamp_ms,
+        }
+        found = session.rows(self._statement(session, "find"), params)
+        return (
+            {"format": _REFERENCE_FORMAT, "id": ids[0], "key": found[0][0]}
+            if len(found) == 1
+            else None
+        )
+
+    def _referenced_event(
+        self, session: MysqlSession, copy: JournalRow, reference: Original
+    ) -> JournalRow:
+        table, limits = self._table, self._limits.event
+        params = {"payload_limit": limits.payload_bytes, "text_limit": limits.metadata_bytes}
+        if not (found := session.rows(self._statement(session, "fetch"), {**reference, **params})):
+            return unfit(copy, _GONE)
+        [(pid, time, payload_bytes, text_bytes, payload, *texts)] = found
+        content = Content(int(payload_bytes), int(text_bytes), payload, *map(decoded, texts))
+        time = time if table.layout.timestamp else copy.timestamp_ms
+        raw = RawFields(decoded(pid), 0, timestamp_ms=time)
+        return remapped(copy, take_page([raw], table.row_maker, lambda _: content, self._limits)[0])
+
+    def _statement(self, session: MysqlSession, name: str) -> str:
+        layout, found = self._table.layout, columns(session, self._table.table)
+        row = RowExpressions(layout, found, "raw", copied=False)
+        has_id = f"CONVERT({row.event_id} USING binary) = CONVERT(%(id)s USING binary)"
+        identity = layout.identity or ""
+        if identity in found and found[identity].kind not in {*BINARY_TYPES, "bit"}:
+            has_id += f" AND {row.column(identity)} = %(id)s"  # so that an index is used
+        return load("oversized_rows", name).format(
+            journal_table=quoted(self._table.table),
+            content=load("read", "content").format(tags="tags", content_type="NULL"),
+            has_id=has_id,
+            has_time=f"{row.event_time} = %(time)s" if layout.timestamp else "TRUE",
+            key=row.listed_key,
+            persistence_id=row.persistence_id,
+            time=row.event_time,
+            payload=row.payload,
+            tags=row.tags,
+            event_type=row.text(layout.event_type),
+            metadata=row.metadata,
+        )
+
+    def _connect(self, doing: str) -> MysqlSession:
+        return connect(self._url, f"{doing} parked rows of journal {self._table.table}")
 
 
 def _decoded_image(image: RowImage) -> Iterator[_Pair]:
