@@ -3,12 +3,14 @@
 `Conn` is the backend's connection type. The caller owns the connection and passes it to each call.
 """
 
+import json
 from collections.abc import Callable, Mapping
-from typing import Protocol, TypeVar, runtime_checkable
+from dataclasses import asdict, dataclass
+from typing import Protocol, Self, TypeVar, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
 
-__all__ = ["Conn", "ReplicatedTable", "StateChange", "StateTable"]
+__all__ = ["Conn", "ReplicatedTable", "StateChange", "StateTable", "StoredRecord"]
 
 Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
 
@@ -49,3 +51,17 @@ class ReplicatedTable(Protocol[Conn]):
 
     def missing_log(self, conn: Conn, timeline: int, log: str, /) -> str | None:
         """Return why the server may lack part of `timeline` up to `log`; None if it has it all."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRecord:
+    """A value in `bridge_state` that is a JSON object with the subclass's fields."""
+
+    @classmethod
+    def parse(cls, text: str | None) -> Self:
+        """Decode a stored record; without one, every field has its default."""
+        return cls(**json.loads(text or "{}"))
+
+    @property
+    def text(self) -> str:
+        return json.dumps(asdict(self))

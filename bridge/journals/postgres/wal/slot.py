@@ -4,11 +4,10 @@ It retains the WAL for all readers of one app's journal. Readers stream from tem
 """
 
 import hashlib
-import json
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any
 
 from psycopg import Connection, Cursor, errors, sql
@@ -16,6 +15,7 @@ from psycopg.rows import class_row
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.journals.ports.state import StoredRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
@@ -60,7 +60,7 @@ _OTHER_NUMBERING = "its slot is for another `sequence_nr`: run `bridge uninstall
 
 
 @dataclass(frozen=True, slots=True)
-class Slot:
+class Slot(StoredRecord):
     """A slot as it was created. The field names are a stored format.
 
     Attributes:
@@ -72,16 +72,6 @@ class Slot:
     name: str
     began: int
     publication: str
-
-    @classmethod
-    def parse(cls, text: str) -> "Slot":
-        """Decode a stored record."""
-        return cls(**json.loads(text))
-
-    @property
-    def text(self) -> str:
-        """The form in `bridge_state`."""
-        return json.dumps(asdict(self))
 
 
 @dataclass(frozen=True, slots=True)

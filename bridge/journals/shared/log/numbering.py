@@ -7,14 +7,15 @@ cursors are lost: no journal has a million events a second.
 
 import json
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
-from typing import Final, Self
+from dataclasses import dataclass, replace
+from typing import Final
 
 from bridge.core.model.losses import LossCause
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import Page
 from bridge.errors import SetupError
+from bridge.journals.ports.state import StoredRecord
 from bridge.layouts import Layout
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
@@ -41,7 +42,7 @@ _OR_REINSTALL = (
 
 
 @dataclass(frozen=True, slots=True)
-class Numbering:
+class Numbering(StoredRecord):
     """The state at the start of the log. The field names are a stored format.
 
     Attributes:
@@ -56,16 +57,6 @@ class Numbering:
     last: int
     floor: int | None
     listed_by: str | None = None
-
-    @classmethod
-    def parse(cls, text: str) -> Self:
-        """Decode a stored record."""
-        return cls(**json.loads(text))
-
-    @property
-    def text(self) -> str:
-        """The form in `bridge_state`."""
-        return json.dumps(asdict(self))
 
     def require_start(self, display_name: str, start: str) -> None:
         """Raise `SetupError` if a first cursor would not begin where the configuration says."""

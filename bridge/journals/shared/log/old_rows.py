@@ -5,11 +5,11 @@ not be old: its transaction may have committed later. So these rows count as old
 checksum is the same as then.
 """
 
-import json
 from collections.abc import Callable
-from dataclasses import asdict, dataclass
-from typing import Final, NamedTuple, Self
+from dataclasses import dataclass
+from typing import Final, NamedTuple
 
+from bridge.journals.ports.state import StoredRecord
 from bridge.journals.ports.verify import RowState, SourceEvent, identified_event, source_event
 from bridge.journals.shared.log.numbering import Numbering
 from bridge.journals.shared.verify.digests import RowContent
@@ -24,14 +24,14 @@ __all__ = [
 ]
 
 OLD_ROWS_KEY: Final = "log_old_rows"
-"""The key of a reader's `OldRows` in `bridge_state`."""
+"""The key of a reader's `OldRows` in `bridge_state`; older releases have stored none."""
 
 MAX_SUMMED_ROWS: Final = 500_000
 """This many rows get no checksum, so that `start: now` stays quick on a table of any size."""
 
 
 @dataclass(frozen=True, slots=True)
-class OldRows:
+class OldRows(StoredRecord):
     """The rows that are not above the floor. The field names are a stored format.
 
     Attributes:
@@ -41,16 +41,6 @@ class OldRows:
 
     checksum: str | None = None
     are_listed: bool = False
-
-    @classmethod
-    def parse(cls, text: str | None) -> Self:
-        """Decode a stored record; older releases have none."""
-        return cls(**json.loads(text or "{}"))
-
-    @property
-    def text(self) -> str:
-        """The form in `bridge_state`."""
-        return json.dumps(asdict(self))
 
 
 class BackfillChoice(NamedTuple):

@@ -4,10 +4,9 @@ The record in `bridge_state` is written once the guard is in place and the WAL h
 the cursors. While both exist, these cursors have read everything.
 """
 
-import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 
 from psycopg import sql
 from psycopg.rows import TupleRow
@@ -16,6 +15,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.state import StoredRecord
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
@@ -34,7 +34,7 @@ _LABEL = "bridge install"
 
 
 @dataclass(frozen=True, slots=True)
-class _Record:
+class _Record(StoredRecord):
     """The field names are a stored format.
 
     Attributes:
@@ -121,7 +121,7 @@ class WalSeal:
                     raise
                 _, slot = require_slot(database.conn, self._table)
                 record = _Record(slot.began, numbers, [*accepted])
-                database.write_state(SEALED_KEY, json.dumps(asdict(record)))
+                database.write_state(SEALED_KEY, record.text)
             drop_slot(database)
 
     def new_positions(self, cursors: Sequence[Cursor]) -> Mapping[int, Position] | None:
@@ -181,7 +181,7 @@ class WalSeal:
 
 def _record(database: WalDatabase) -> _Record | None:
     text = database.read_state(SEALED_KEY)
-    return _Record(**json.loads(text)) if text else None
+    return _Record.parse(text) if text else None
 
 
 def _fingerprint(cursor: Cursor) -> str:
