@@ -26,6 +26,7 @@ __all__ = [
     "members",
     "missing_privileges",
     "objects",
+    "query",
     "relation",
     "relation_oids",
     "row_routes",
@@ -148,7 +149,7 @@ def may_read(conn: Connection, schema: str, table: str) -> bool:
 
 def columns(conn: Connection, oid: int) -> list[PostgresColumn]:
     """Return a table's columns in their order."""
-    return _all(conn, PostgresColumn, "columns", oid=oid)
+    return query(conn, PostgresColumn, "columns", oid=oid)
 
 
 def objects(conn: Connection, table: JournalTable, *schemas: str, slot: str = "") -> list[str]:
@@ -160,12 +161,12 @@ def objects(conn: Connection, table: JournalTable, *schemas: str, slot: str = ""
 
 def members(conn: Connection, oid: int) -> list[Relation]:
     """Return the table and its partitions on all levels, parents first."""
-    return _all(conn, Relation, "members", oid=oid, index=COLUMNS_INDEX)
+    return query(conn, Relation, "members", oid=oid, index=COLUMNS_INDEX)
 
 
 def triggers(conn: Connection, oids: Sequence[int]) -> list[Trigger]:
     """Return the tables' triggers, including those that a partition inherits."""
-    return _all(conn, Trigger, "triggers", oids=list(oids))
+    return query(conn, Trigger, "triggers", oids=list(oids))
 
 
 def row_routes(conn: Connection, oid: int) -> list[str]:
@@ -174,7 +175,7 @@ def row_routes(conn: Connection, oid: int) -> list[str]:
 
 
 def indexes(conn: Connection, oid: int) -> list[Index]:
-    return _all(conn, Index, "indexes", oid=oid)
+    return query(conn, Index, "indexes", oid=oid)
 
 
 def sequence(conn: Connection, table: JournalTable) -> SequenceSettings | None:
@@ -197,10 +198,11 @@ def relation_oids(conn: Connection, schema: str, names: Sequence[str]) -> list[i
         return cursor.fetchall()
 
 
-def _all(conn: Connection, kind: type[T], statement: str, **parameters: object) -> list[T]:
+def query(conn: Connection, kind: type[T], statement: str, **parameters: object) -> list[T]:
+    """Return the rows of a statement of `catalog.sql` as instances of `kind`."""
     with conn.cursor(row_factory=class_row(kind)) as cursor:
         return cursor.execute(load("catalog")[statement], parameters).fetchall()
 
 
 def _one(conn: Connection, kind: type[T], statement: str, **parameters: object) -> T | None:
-    return next(iter(_all(conn, kind, statement, **parameters)), None)
+    return next(iter(query(conn, kind, statement, **parameters)), None)

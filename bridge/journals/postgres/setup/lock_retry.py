@@ -10,12 +10,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from psycopg import errors
-from psycopg.rows import class_row
 
 from bridge.errors import SetupError
-from bridge.journals.postgres.db.catalog import Connection, relation_oids
+from bridge.journals.postgres.db.catalog import Connection, query, relation_oids
 from bridge.journals.postgres.db.connection import is_pooled
-from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
 from bridge.journals.postgres.setup.install_step import InstallStep
 from bridge.journals.shared.lock_retry import LockRetry
@@ -73,7 +71,7 @@ def _transaction(
             conn.rollback()
             oids = relation_oids(conn, table.schema, [table.table])
             oids += relation_oids(conn, table.home, [table.read_table, STATE_TABLE])
-            blockers = _lasting(blockers, _holders(conn, "lock_holders", oids))
+            blockers = _lasting(blockers, query(conn, _Holder, "lock_holders", oids=oids))
         except BaseException:
             conn.rollback()
             raise
@@ -101,7 +99,8 @@ def _concurrently(
             for statement in step.statements:
                 conn.execute(statement.encode())
     except errors.LockNotAvailable:
-        raise _lock_timeout(table, retry, _holders(conn, "snapshot_holders", [])) from None
+        holders = query(conn, _Holder, "snapshot_holders", oids=[])
+        raise _lock_timeout(table, retry, holders) from None
 
 
 @contextmanager
@@ -115,11 +114,6 @@ def _session_settings(conn: Connection, settings: Mapping[str, str]) -> Iterator
     finally:
         for name in () if conn.broken else names:
             conn.execute(f"RESET {name}".encode())
-
-
-def _holders(conn: Connection, statement: str, oids: list[int]) -> list[_Holder]:
-    with conn.cursor(row_factory=class_row(_Holder)) as cursor:
-        return cursor.execute(load("catalog")[statement], {"oids": oids}).fetchall()
 
 
 def _lock_timeout(table: JournalTable, retry: LockRetry, blockers: list[_Holder]) -> SetupError:

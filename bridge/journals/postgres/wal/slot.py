@@ -14,7 +14,8 @@ from psycopg import Connection, Cursor, errors, sql
 from psycopg.rows import class_row
 
 from bridge.core.model.positions import Position, WalPosition
-from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.drivers.failures import outage
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.state import StoredRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.durability import lsn_text
@@ -208,9 +209,7 @@ class WalDatabase:
         with self.conn.cursor(row_factory=class_row(SlotStatus)) as cursor:
             found = cursor.execute(self.statement("look").encode(), prepare=True).fetchone()
         if found is None:
-            raise UnavailableError(
-                "PostgreSQL returned no slot state", "try again", code="database-unavailable"
-            )
+            raise outage("PostgreSQL returned no slot state", "try again")
         return found
 
     def keep_alive(self) -> None:
@@ -257,9 +256,7 @@ def slot_name(conn: Connection[Any], table: JournalTable) -> str:
     app, journal = reader_of(table)
     row = conn.execute(load(_FILE)["names"]).fetchone()
     if row is None:
-        raise UnavailableError(
-            "PostgreSQL returned no database name", "try again", code="database-unavailable"
-        )
+        raise outage("PostgreSQL returned no database name", "try again")
     unique = hashlib.sha256(f"{app}/{journal}/{row[0]}".encode()).hexdigest()[:12]
     return f"bridge_{f'{app}_{journal}'.replace('-', '_')[:40]}_{unique}"
 

@@ -17,7 +17,7 @@ from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.state import StoredRecord
 from bridge.journals.postgres.db.connection import connect, database_errors
-from bridge.journals.postgres.db.state import PostgresState
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_set import members_of
 from bridge.journals.postgres.setup.install_step import transaction
@@ -92,7 +92,6 @@ class WalSeal:
     def __init__(self, target: SqlTarget[JournalTable]) -> None:
         self._url = target.url
         self._table = target.table
-        self._state = PostgresState(target.relay, target.table)
 
     def apply(
         self,
@@ -175,7 +174,7 @@ class WalSeal:
             closing(connect(self._url, _LABEL)) as conn,
             database_errors(f"the seal of journal {self._table.display_name}"),
         ):
-            self._table = self._state.locate(conn)
+            self._table = located(conn, self._table)
             yield require_slot(conn, self._table)[0]
 
 

@@ -12,7 +12,7 @@ from threading import Event
 from typing import NamedTuple
 
 from bridge.core.model.positions import WalPosition
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import outage
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
@@ -127,11 +127,7 @@ class WalReader:
     def read(self, until: int) -> WalPage:
         """Return the next page of the rows committed before `until`, a flushed LSN."""
         if self._stream is None:
-            raise UnavailableError(
-                "the write-ahead log is not being read",
-                "the relay reconnects",
-                code="database-unavailable",
-            )
+            raise outage("the write-ahead log is not being read", "the relay reconnects")
         self._stream.reply(self._end[0])
         self._collect(self._stream, until)
         sizes = list(accumulate([row.size for row in self._buffer[: self._limits.max_rows]]))
@@ -259,8 +255,4 @@ class WalReader:
 
     def _require_not_stopped(self) -> None:
         if self._stopped.is_set():
-            raise UnavailableError(
-                "the reading of the write-ahead log was interrupted",
-                "try again",
-                code="database-unavailable",
-            )
+            raise outage("the reading of the write-ahead log was interrupted", "try again")
