@@ -9,7 +9,7 @@ from typing import Any
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
-from bridge.core.model.positions import BackfillPosition
+from bridge.core.model.positions import BackfillPosition, GapsPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError
@@ -117,19 +117,15 @@ class MysqlDatabase:
         warn_of_lost_rows(live.session, self._table)
         return live.backfill.beginning()
 
-    def read_backfill(
-        self, position: BackfillPosition, limits: PageLimits
-    ) -> tuple[list[JournalRow], bool]:
-        """Return a page of the backfill, and whether more follows."""
+    def read_backfill(self, position: BackfillPosition) -> Page:
+        """Return a durable page of the backfill, and count the listed rows that it lacks."""
         live = self._live()
         require_same_columns(live.session, self._table)
-        page = live.backfill.read(position, limits)
+        rows, more = live.backfill.read(position, self._limits)
         self._watch(has_rows=True)
-        return page
-
-    def with_missing(self, page: Page) -> Page:
-        """Count the rows of a backfill page that `bridge init` listed without a copy."""
-        live = self._live()
+        log = self.make_durable() if rows else None
+        end = position.after_row(rows[-1].place) if more else GapsPosition(0)
+        page = Page(rows, position, end, drained=False, log=log)
         highest = reserved(read_state(live.session, "", self._table.table))
         return live.backfill.with_missing(page, self._table, highest) if highest else page
 

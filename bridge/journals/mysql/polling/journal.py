@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
+from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import Page
 from bridge.core.relay.effects import Attached
 from bridge.journals.gaps.journal import GapsJournal
@@ -37,11 +37,8 @@ class _OutboxJournal(GapsJournal):
         return attached
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        if not isinstance(position, BackfillPosition):
-            page = super().read(position, settle=settle)
-            page = self._duplicates.filtered(page) if self._duplicates else page
-            return self._database.without_repeats(page)
-        rows, more = self._database.read_backfill(position, self._limits)
-        log = self._database.make_durable() if rows else None
-        end: Position = position.after_row(rows[-1].place) if more else GapsPosition(0)
-        return self._database.with_missing(Page(rows, position, end, drained=False, log=log))
+        if isinstance(position, BackfillPosition):
+            return self._database.read_backfill(position)
+        page = super().read(position, settle=settle)
+        page = self._duplicates.filtered(page) if self._duplicates else page
+        return self._database.without_repeats(page)

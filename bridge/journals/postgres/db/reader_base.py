@@ -16,7 +16,7 @@ from bridge.journals.postgres.db.connection import (
     interrupt,
     own_session,
 )
-from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.journals.postgres.db.durability import Barrier, DurabilityBarrier
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
@@ -34,6 +34,7 @@ class PostgresReader:
         self._table = table = target.table
         self.display_name = table.display_name
         self._start = target.start
+        self._standbys = target.standbys
         self._options = options
         self._limits = options.limits
         self._label = f"bridge relay {'/'.join(target.relay)}"
@@ -42,6 +43,7 @@ class PostgresReader:
         self._barrier = DurabilityBarrier(
             target.standbys, lambda conn: self._state.markers().flush(conn, options.shard.number)
         )
+        self._durability: Barrier = self._barrier  # a polling reader may choose another
         self._queries = ReadQueries(table, options.limits)
         self._connections: list[Connection[TupleRow]] = []
 
@@ -68,11 +70,8 @@ class PostgresReader:
     def _renew(self, conn: Connection[TupleRow], committed: JournalIdentity) -> JournalIdentity:
         with database_errors("writing the witness"):
             identity = self._witness.renew(conn, committed)
-            self._wait_for_witness(conn)
+            self._durability.wait_for_witness(conn)
             return identity
-
-    def _wait_for_witness(self, conn: Connection[TupleRow]) -> None:
-        self._barrier.wait_for_witness(conn)
 
     def _backfill_beginning(self, conn: Connection[TupleRow]) -> BackfillPosition:
         """Return the first position: by time, unless times decrease within an entity."""

@@ -6,13 +6,10 @@ from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
-from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.postgres.db.commit_markers import CommitBarrier
-from bridge.journals.postgres.db.durability import Barrier, DurabilityBarrier
+from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.reader_base import PostgresReader
-from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.wal_functions import require_wal_functions
-from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.restores.witness import NO_TIMELINE
 from bridge.logs import get_logger
 
@@ -23,11 +20,6 @@ _log = get_logger("bridge.journals")
 
 class PollingReader(PostgresReader):
     """Chooses the durability barrier for each connection."""
-
-    def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
-        super().__init__(target, options)
-        self._standbys = target.standbys
-        self._durability: Barrier = self._barrier
 
     def _establish(self, conn: Connection[TupleRow], cursor: Cursor | None) -> JournalIdentity:
         """Check the cursor's identity, or write a first witness; then choose the barrier."""
@@ -56,6 +48,3 @@ class PollingReader(PostgresReader):
             return None
         require_wal_functions(conn, "standbys")
         return DurabilityBarrier(self._standbys)
-
-    def _wait_for_witness(self, conn: Connection[TupleRow]) -> None:
-        self._durability.wait_for_witness(conn)
