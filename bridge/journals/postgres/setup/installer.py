@@ -43,7 +43,7 @@ class PostgresInstaller(Installer):
 
     def install(self, relay_role: str | None) -> None:
         with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
-            self._install(conn, relay_role)
+            install.install(conn, self._table, relay_role, self._start, self._standbys)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._connection() as conn:
@@ -89,9 +89,6 @@ class PostgresInstaller(Installer):
         return Inspection(
             (*found.findings, *check_durability(conn, self._standbys, conn.info.user))
         )
-
-    def _install(self, conn: Connection[TupleRow], relay_role: str | None) -> None:
-        install.install(conn, self._table, relay_role, self._start, self._standbys)
 
     @contextmanager
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:

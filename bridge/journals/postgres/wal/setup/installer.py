@@ -73,7 +73,7 @@ class WalInstaller(PostgresInstaller):
             refuse(check_publisher(database.conn, self._table))
             if not _is_intact(database):
                 self._try_replication()
-            self._install(database.conn, relay_role)
+            install.install(database.conn, self._table, relay_role, self._start, self._standbys)
             for statement in _tables(database, relay_role):
                 database.conn.execute(statement.encode())
             if is_intact := _is_intact(database):
