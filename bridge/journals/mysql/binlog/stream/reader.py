@@ -4,7 +4,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 from weakref import WeakMethod
@@ -17,12 +17,9 @@ from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.mysql.binlog.events.rows import RowDecoder, copied_columns
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
-from bridge.journals.mysql.binlog.gtid_range import end_after, end_now, oldest_retained
-from bridge.journals.mysql.binlog.stream.changes import Interpreter
-from bridge.journals.mysql.binlog.stream.connection import BinlogStream
+from bridge.journals.mysql.binlog.gtid_range import end_after
 from bridge.journals.mysql.binlog.stream.conversion import RowEvaluator
-from bridge.journals.mysql.binlog.stream.side_effects import side_effect
-from bridge.journals.mysql.binlog.stream.transactions import Step, Transactions
+from bridge.journals.mysql.binlog.stream.transactions import ServerLog, Step, Transactions
 from bridge.journals.mysql.db.catalog import columns
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
@@ -227,34 +224,6 @@ class LogReader:
         return list(passed)
 
 
-@dataclass
-class _ServerLog:
-    """Implements `bridge.journals.mysql.binlog.stream.transactions.Log`."""
-
-    session: MysqlSession
-    url: str
-    table: tuple[str, str]
-    decoder: RowDecoder
-    silence: LogSilence
-    display_name: str
-
-    def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
-        interpreter = Interpreter(self.table)
-        if decodes:
-            effect_of = partial(side_effect, self.session, self.table)
-            interpreter = Interpreter(self.table, self.decoder, effect_of)
-        is_mariadb = self.session.is_mariadb
-        return BinlogStream(
-            self.url, interpreter, after, is_mariadb=is_mariadb, silence=self.silence
-        )
-
-    def oldest(self) -> GtidState:
-        return oldest_retained(self.session)
-
-    def end(self) -> GtidState:
-        return end_now(self.session)
-
-
 def open_log(
     session: MysqlSession,
     url: str,
@@ -285,7 +254,7 @@ def open_log(
     decoder = RowDecoder(
         table.layout, table.table, limits.event, charsets, names, is_mariadb=is_mariadb
     )
-    log = _ServerLog(session, url, (database, name), decoder, silence or LogSilence(), table.table)
+    log = ServerLog(session, url, (database, name), decoder, silence or LogSilence(), table.table)
     skipped = skipped or SkippedEntries.stored(session, table)
     transactions = Transactions(log, table.row_maker, limits, skipped)
     decoder.later_renames = WeakMethod(transactions.later_renames)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Se
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count, repeat
-from typing import Any, Protocol
+from typing import Any
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
@@ -24,21 +24,25 @@ from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
     LoggedRow,
+    RowDecoder,
     RowValues,
     UnreadableError,
 )
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
-from bridge.journals.mysql.binlog.gtid_range import GoneError
+from bridge.journals.mysql.binlog.gtid_range import GoneError, end_now, oldest_retained
 from bridge.journals.mysql.binlog.stream.changes import (
     BeginEntry,
     EndEntry,
     InsertEntry,
+    Interpreter,
     RollbackEntry,
     SavepointEntry,
 )
 from bridge.journals.mysql.binlog.stream.connection import BinlogStream
 from bridge.journals.mysql.binlog.stream.conversion import CommittedRow
-from bridge.journals.mysql.binlog.stream.side_effects import SideEffect
+from bridge.journals.mysql.binlog.stream.side_effects import SideEffect, side_effect
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.shared.log.silence import LogSilence
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.page_builder import MANY_ROWS, Content, take_columns, take_page
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
@@ -46,7 +50,7 @@ from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 from bridge.logs.rate_limit import LogRateLimiter
 
-__all__ = ["Log", "Step", "Transactions"]
+__all__ = ["ServerLog", "Step", "Transactions"]
 
 _log = get_logger("bridge.journals")
 
@@ -69,19 +73,35 @@ _VERIFY = (
 )
 
 
-class Log(Protocol):
+@dataclass
+class ServerLog:
     """A server's binary log."""
 
+    session: MysqlSession
+    url: str
+    table: tuple[str, str]
+    decoder: RowDecoder
+    silence: LogSilence
     display_name: str
 
     def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
         """Open a stream. Unless it `decodes`, it shows only where the journal has rows."""
+        interpreter = Interpreter(self.table)
+        if decodes:
+            effect_of = partial(side_effect, self.session, self.table)
+            interpreter = Interpreter(self.table, self.decoder, effect_of)
+        is_mariadb = self.session.is_mariadb
+        return BinlogStream(
+            self.url, interpreter, after, is_mariadb=is_mariadb, silence=self.silence
+        )
 
     def oldest(self) -> GtidState:
         """Return the GTIDs before the retained log."""
+        return oldest_retained(self.session)
 
     def end(self) -> GtidState:
         """Return the GTIDs of all logged transactions."""
+        return end_now(self.session)
 
 
 @dataclass(slots=True)
@@ -123,7 +143,7 @@ class Transactions:
     """
 
     def __init__(
-        self, log: Log, make: RowMaker, limits: PageLimits, skipped: SkippedEntries
+        self, log: ServerLog, make: RowMaker, limits: PageLimits, skipped: SkippedEntries
     ) -> None:
         self._log = log
         self._make = make
