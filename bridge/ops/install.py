@@ -17,7 +17,6 @@ from bridge.ops.context import JournalContext
 
 __all__ = ["install_journal", "placement", "replace_purged_start"]
 
-
 _WHY_SHARED = "an older bridge installed them, or the role could not create a schema"
 
 

@@ -10,7 +10,7 @@ from typing import Protocol, Self, TypeVar, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
 
-__all__ = ["Conn", "ReplicatedTable", "StateChange", "StateTable", "StoredRecord"]
+__all__ = ["Conn", "JsonStateValue", "ReplicatedTable", "StateChange", "StateTable"]
 
 Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
 
@@ -54,7 +54,7 @@ class ReplicatedTable(Protocol[Conn]):
 
 
 @dataclass(frozen=True, slots=True)
-class StoredRecord:
+class JsonStateValue:
     """A value in `bridge_state` that is a JSON object with the subclass's fields."""
 
     @classmethod

@@ -26,7 +26,6 @@ __all__ = [
     "wrong_ordering",
 ]
 
-
 SAMPLED_ENTITIES = 100
 """Entities that are sampled for a missing first event."""
 

@@ -31,7 +31,6 @@ from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MysqlInstaller"]
 
-
 _INSTALLED_TIME = "installed_time"
 _UNLOCK = MysqlStep(load("install", "unlock"))
 

@@ -13,7 +13,6 @@ from bridge.journals.shared.messages import warn_of_risks
 
 __all__ = ["check_privileges", "check_temporary_tables", "grant"]
 
-
 _DENIED: Final = frozenset({1044, 1045, 1142, 1143, 1227})
 _UPDATED: Final = {quoted(STATE_TABLE): "`value`", quoted(PURGED_TABLE): "last_nr"}
 _INIT: Final = "run `bridge init --relay-role` with this user"

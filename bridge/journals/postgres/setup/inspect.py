@@ -43,7 +43,7 @@ from bridge.journals.postgres.wal.publication.member_watch import check_members
 from bridge.journals.postgres.wal.setup.checks import check_log
 from bridge.journals.shared.rows.required_columns import check_journal
 
-__all__ = ["inspect", "is_too_old", "server_preconditions", "table_preconditions"]
+__all__ = ["inspect", "server_preconditions", "table_preconditions"]
 
 _INIT = "run `bridge init`"
 _STATE_PRIVILEGES = ("SELECT", "INSERT", "UPDATE")
@@ -61,7 +61,7 @@ def inspect(conn: Connection, table: JournalTable) -> Inspection:
 def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     yield from server_preconditions(conn, table)
     is_table = not (table.is_pattern or table.message_prefix)
-    if is_too_old(conn) or (is_table and catalog.schema(conn, table.schema) is None):
+    if _is_too_old(conn) or (is_table and catalog.schema(conn, table.schema) is None):
         return
     if not any(check_primary(conn)):
         refused = list(check_needs(conn, table, conn.info.user))
@@ -208,14 +208,14 @@ def _check_read_table(conn: Connection, table: JournalTable) -> Iterator[Finding
     yield from check_indexes(conn, table, found.oid)
 
 
-def is_too_old(conn: Connection) -> bool:
+def _is_too_old(conn: Connection) -> bool:
     """BEFORE row triggers on partitioned tables and the 64-bit xid8 came with PostgreSQL 13."""
     return conn.info.server_version < 130000
 
 
 def server_preconditions(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check the server's version and role, and that the journal's schema exists."""
-    if is_too_old(conn):
+    if _is_too_old(conn):
         what = f"PostgreSQL {conn.info.server_version // 10000} is too old, 13 is needed"
         yield error(what, "upgrade the server", code="database-settings")
     yield from check_primary(conn)

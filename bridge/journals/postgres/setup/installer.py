@@ -24,7 +24,6 @@ from bridge.journals.shared.factories import SqlTarget
 
 __all__ = ["PostgresInstaller"]
 
-
 _INDEX_BUILD_TIMEOUT_S = 24 * 3600
 """The server is silent while it indexes a large journal."""
 

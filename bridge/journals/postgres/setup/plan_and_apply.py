@@ -42,7 +42,6 @@ from bridge.logs import get_logger
 
 __all__ = ["install", "plan_for", "uninstall"]
 
-
 _HOLDS_ROWS = "BRG01"
 _RETRY = LockRetry()
 
@@ -122,8 +121,7 @@ def uninstall(
 ) -> None:
     """Remove everything that `install` created, leaving a third-party schema as it was.
 
-    The further arguments are those of `ddl.removal`. `bridge_state` is dropped once it is
-    empty.
+    The further arguments are those of `ddl.removal`. `bridge_state` is dropped once it is empty.
 
     Raises:
         SetupError: `bridge_events` holds rows, the installation is another journal's, or a lock was

@@ -17,14 +17,7 @@ from bridge.journals.postgres.db.timelines import REPLICATION_HINT
 from bridge.journals.postgres.db.wal_functions import check_wal_functions, usable_timeline
 from bridge.journals.postgres.wal.setup.checks import check_replication
 
-__all__ = [
-    "check_durability",
-    "check_grants",
-    "check_needs",
-    "check_relay_role",
-    "check_trigger_needs",
-    "needs_of",
-]
+__all__ = ["check_durability", "check_needs", "check_relay_role", "check_trigger_needs", "needs_of"]
 
 _FILE = "trials"
 
@@ -76,7 +69,7 @@ def check_relay_role(
                 findings += check_replication(conn, role) if table.reader else ()
                 findings += _check_rows(conn, table, role, "hides_rows", [oid])
         else:
-            findings = list(check_grants(conn, table, role))
+            findings = list(_check_grants(conn, table, role))
             findings += _check_standbys_for_anyone(conn, standbys)
             if can_log_in:
                 findings += _check_rows(conn, table, role, "would_hide_rows", [oid, role])
@@ -145,7 +138,7 @@ def check_needs(conn: Connection, table: JournalTable, role: str) -> Iterator[Fi
             )
 
 
-def check_grants(conn: Connection, table: JournalTable, role: str) -> Iterator[Finding]:
+def _check_grants(conn: Connection, table: JournalTable, role: str) -> Iterator[Finding]:
     """Do as `check_needs` for a role that the current one cannot become.
 
     The catalog shows that role's privileges; a trial shows what the server refuses to everyone.

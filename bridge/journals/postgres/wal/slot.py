@@ -16,7 +16,7 @@ from psycopg.rows import class_row
 from bridge.core.model.positions import Position, WalPosition
 from bridge.drivers.failures import outage
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.ports.state import StoredRecord
+from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
@@ -61,7 +61,7 @@ _OTHER_NUMBERING = "its slot is for another `sequence_nr`: run `bridge uninstall
 
 
 @dataclass(frozen=True, slots=True)
-class Slot(StoredRecord):
+class Slot(JsonStateValue):
     """A slot as it was created. The field names are a stored format.
 
     Attributes:

@@ -15,7 +15,7 @@ from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import Page
 from bridge.errors import SetupError
-from bridge.journals.ports.state import StoredRecord
+from bridge.journals.ports.state import JsonStateValue
 from bridge.layouts import Layout
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
@@ -42,7 +42,7 @@ _OR_REINSTALL = (
 
 
 @dataclass(frozen=True, slots=True)
-class Numbering(StoredRecord):
+class Numbering(JsonStateValue):
     """The state at the start of the log. The field names are a stored format.
 
     Attributes:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from bridge.journals.ports.state import StoredRecord
+from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.ports.verify import RowState, SourceEvent, identified_event, source_event
 from bridge.journals.shared.log.numbering import Numbering
 from bridge.journals.shared.verify.digests import RowContent
@@ -31,7 +31,7 @@ MAX_SUMMED_ROWS: Final = 500_000
 
 
 @dataclass(frozen=True, slots=True)
-class OldRows(StoredRecord):
+class OldRows(JsonStateValue):
     """The rows that are not above the floor. The field names are a stored format.
 
     Attributes:

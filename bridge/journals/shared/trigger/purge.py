@@ -20,7 +20,6 @@ from bridge.journals.shared.trigger.renumbering import Renumbering
 
 __all__ = ["PURGE_ROWS", "PurgeScan", "ScanningOutbox", "SqlOutbox", "released_positions"]
 
-
 PURGE_ROWS = 2_000
 """Rows deleted by one transaction, which then takes some tens of milliseconds."""
 

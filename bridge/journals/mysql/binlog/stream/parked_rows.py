@@ -169,11 +169,9 @@ class BinlogOriginals:
             "time": event.timestamp_ms,
         }
         found = session.rows(self._statement(session, "find"), params)
-        return (
-            {"format": _REFERENCE_FORMAT, "id": ids[0], "key": found[0][0]}
-            if len(found) == 1
-            else None
-        )
+        if len(found) != 1:
+            return None
+        return {"format": _REFERENCE_FORMAT, "id": ids[0], "key": found[0][0]}
 
     def _referenced_event(
         self, session: MysqlSession, copy: JournalRow, reference: Original

@@ -15,7 +15,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.ports.state import StoredRecord
+from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import JournalTable
@@ -34,7 +34,7 @@ _LABEL = "bridge install"
 
 
 @dataclass(frozen=True, slots=True)
-class _Record(StoredRecord):
+class _Record(JsonStateValue):
     """The field names are a stored format.
 
     Attributes:
