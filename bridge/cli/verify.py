@@ -137,7 +137,7 @@ def _once(
     else:
         click.echo(report_text(report))
         if receipts and report.compared:
-            click.echo("receipts written: the clean-up may delete the rows that were found")
+            click.echo("receipts written: `bridge status` counts any rows that still stay")
     if report.unproven:
         click.echo(
             f"{report.unproven} rows of compacted topics got no receipt, because they may be newer "

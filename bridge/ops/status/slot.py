@@ -58,6 +58,8 @@ def retained_wal_problems(
 
 def retained_wal_text(kept: RetainedLog) -> str:
     """Format the retained size and the remaining headroom."""
+    if kept.problem is not None:
+        return f"{_size(kept.bytes)} retained, by a slot that relays cannot use"
     room = "without a limit" if kept.left is None else f"{_size(kept.left)} below the limit"
     return f"{_size(kept.bytes)} retained for relays, {room}"
 

@@ -55,8 +55,8 @@ _REPORT_MS = 60_000
 
 _NAMED_ROWS = 10
 _UNPROVEN_HINT = (
-    "run `bridge verify --write-receipts`, after which the rows that it finds in the topics are "
-    "deleted. Follow its hint for those that it reports as missing. Delete any others "
+    "run `bridge verify --write-receipts`, and follow its hint for rows that it reports as "
+    "missing. Rows that still stay cannot be proven, as after a repair of the trigger: delete them "
     "yourself once no consumer needs them"
 )
 _REFUSED_HINT = (
