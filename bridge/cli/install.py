@@ -21,20 +21,20 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     Applications can keep writing meanwhile.
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
-    from bridge.ops.install import install_journal, placement, replace_purged_start  # noqa: PLC0415
+    from bridge.ops import install  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_installer(state.config, name)
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return
-    unchecked = replace_purged_start(state.config, name, installer)
-    left_out = install_journal(state.config, name, installer, relay_role)
+    unchecked = install.replace_purged_start(state.config, name, installer)
+    left_out = install.install_journal(state.config, name, installer, relay_role)
     click.echo(f"journal {name}: installed")
-    for remark in filter(None, (left_out, unchecked)):
+    where = install.placement(state.config.journals[name], installer)
+    other = install.other_installation(state.config, name, installer)
+    for remark in filter(None, (left_out, unchecked, where, other)):
         click.echo(f"journal {name}: {remark}")
-    if where := placement(state.config.journals[name], installer):
-        click.echo(f"journal {name}: {where}")
 
 
 @click.command()
@@ -62,13 +62,9 @@ def uninstall(
     removal = uninstall_journal(state.config, name, relay_role, drop_events=drop_events)
     for removed in removal.objects:
         click.echo(f"journal {name}: removed {removed}")
-    if removal.lost:
-        click.echo(f"journal {name}: dropped {removal.lost}")
-    if removal.unknown:
-        click.echo(f"journal {name}: {removal.unknown}")
-    if removal.parked:
-        click.echo(f"journal {name}: {removal.parked}")
-    click.echo(f"journal {name}: uninstalled")
+    dropped = removal.lost and f"dropped {removal.lost}"
+    for remark in filter(None, (dropped, removal.unknown, removal.parked, "uninstalled")):
+        click.echo(f"journal {name}: {remark}")
 
 
 def _print_statements(statements: Sequence[str]) -> None:

@@ -15,7 +15,7 @@ from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark
 from bridge.ops.context import JournalContext
 
-__all__ = ["install_journal", "placement", "replace_purged_start"]
+__all__ = ["install_journal", "other_installation", "placement", "replace_purged_start"]
 
 _WHY_SHARED = "an older bridge installed them, or the role could not create a schema"
 
@@ -85,6 +85,23 @@ def _is_installed(installer: Installer) -> bool:
     with suppress(SetupError):
         return not installer.inspect().errors
     return False
+
+
+def other_installation(config: Config, name: str, installer: Installer) -> str | None:
+    """Name what a switch between the trigger and the log has left behind; it may fill the disk."""
+    journal = config.journals[name]
+    if journal.capabilities.reads_log:
+        table, what = "bridge_outbox", "the trigger, which goes on copying rows"
+    elif journal.install == "outbox" and journal.database == "postgresql":
+        table, what = "bridge_before", "the log, whose slot goes on retaining WAL"
+    else:
+        return None
+    if not any(one.endswith(table) for one in installer.objects()):
+        return None
+    return (
+        f"bridge is also installed for {what}. Unless another journal uses that, stop the writers, "
+        "run `bridge uninstall` with the former configuration, and then `bridge init` again"
+    )
 
 
 def placement(journal: Journal, installer: Installer) -> str | None:

@@ -104,6 +104,56 @@ def test_rows_without_a_time_or_an_event_id_need_a_decision(outbox):
     assert outbox.verified() == {"compacted": 2, "compared": 6}
 
 
+@pytest.mark.sampled
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+@pytest.mark.parametrize("to_log", [True, False])
+@pytest.mark.parametrize("uninstalls_first", [True, False])
+@pytest.mark.parametrize("timestamp", [None, "created_at"])
+def test_a_switch_between_trigger_and_log_publishes_each_event_once(
+    outbox, to_log, uninstalls_first, timestamp
+):
+    def configure(log):
+        outbox.configure_for(log=log, columns={"sent": False, "timestamp": timestamp})
+
+    configure(not to_log)
+    assert "also installed" not in outbox.bridge.call("init")
+    outbox.add("a", "b")
+    outbox.add("a")
+    outbox.drain()
+    if not uninstalls_first:
+        configure(to_log)
+        ended = outbox.bridge.end_of_call("init")
+        assert "run `bridge uninstall` with the former configuration" in ended.out + ended.err
+        configure(not to_log)
+    outbox.bridge.call("uninstall")
+    configure(to_log)
+    assert "also installed" not in outbox.bridge.call("init")
+    outbox.add("a", "c")
+    if to_log:
+        assert "3 rows have the key" in outbox.bridge.end_of_call(*_REANCHOR, "--drop-events").err
+    outbox.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "skip")
+    outbox.add("a")
+    outbox.drain()
+    assert outbox.values() == outbox.written
+    assert outbox.verified() == {"compared": 6}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_installing_again_replaces_a_dropped_copy_table(outbox, product):
+    _configure(outbox, outbox_retention_ms=-1)
+    outbox.bridge.call("init")
+    outbox.add("a", "b")
+    outbox.drain()
+    outbox.add("a")
+    schema = "bridge_public_outbox." if product == "postgresql" else ""
+    outbox.sql(f"DROP TABLE {schema}bridge_outbox")
+    outbox.bridge.call("uninstall", "--drop-events")
+    outbox.bridge.call("init")
+    assert "the journal has lost" not in outbox.bridge.call(*_REANCHOR)
+    assert outbox.values() == outbox.written
+
+
 @pytest.mark.slow
 def test_rows_are_recognized_although_an_update_has_changed_their_order(
     tmp_path, database_url, kafka, app

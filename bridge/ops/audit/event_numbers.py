@@ -17,11 +17,11 @@ __all__ = ["EventIdentity", "EventNumbers"]
 _TABLES = """
 CREATE TABLE known (
   pid BLOB, id INTEGER, payload INTEGER, topic TEXT, number INTEGER, source INTEGER, time INTEGER);
-CREATE INDEX known_event ON known (pid, id);
+CREATE INDEX known_event ON known (pid, id, payload);
 """
 _ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?, ?, ?)"
 _NO_ID = event_id_digest(b"")
-"""Also of an event that is parked because its headers cannot be read."""
+"""Also of a trigger's record without that header, or an event whose headers cannot be read."""
 
 _NUMBER = f"""
 SELECT number, topic FROM known WHERE pid = ?1 AND id IN (?2, {_NO_ID})
@@ -32,6 +32,10 @@ _RECORD, _LETTER, _OTHER = range(3)
 _IS_PUBLISHED = f"""
 SELECT 1 FROM known WHERE pid = ?1 AND id = ?2 AND coalesce(payload, ?3) = ?3
   AND (source = {_LETTER} OR source = {_RECORD} AND topic = ?4) LIMIT 1
+"""
+_HAS_NO_ID = f"""
+SELECT 1 FROM known WHERE pid = ?1 AND id = {_NO_ID} AND payload = ?2 AND topic = ?3
+  AND coalesce(time - ?4 BETWEEN -1 AND 1, true) LIMIT 1
 """
 _NO_PAYLOAD = stored_digests(b"", {})[0]
 
@@ -108,6 +112,11 @@ class EventNumbers(TempDatabase):
     def is_published(self, row: JournalRow, topic: str | None) -> bool:
         """Return whether the event was parked, or is in the topic, under whichever number."""
         return bool(self._rows(_IS_PUBLISHED, (*self.identity_of(row), topic)))
+
+    def equals_record_without_id(self, row: JournalRow, topic: str, time_ms: int | None) -> bool:
+        """Return whether a record has the row's key, payload and time, but no event id."""
+        pid, _, payload = self.identity_of(row)
+        return bool(self._rows(_HAS_NO_ID, (pid, payload, topic, time_ms)))
 
     def _add_topics(
         self, names: Iterable[str], header: str, source: int, own: bytes | None = None

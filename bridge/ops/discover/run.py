@@ -62,7 +62,7 @@ def discover_config(
         proposal.columns["timezone"] = Guess(zone, found.what, unsure=True)
     advice = {
         "Before `bridge init`": [*(one.remedy for one in proposal.required), *todo],
-        "To read the log without a trigger, or many tables, run discover again after this": [
+        "For the log instead, or many tables, do this and rerun discover before `bridge init`": [
             one.remedy for one in proposal.for_log
         ],
         "Or, for a trigger in place of the log, run discover again after this": [

@@ -247,12 +247,19 @@ class TopicDiff:
         if doubtful := [t for t in missing.topics if superseded.is_doubtful(t, pid, number)]:
             self._add_unknown(row, doubtful, Difference.UNKNOWN_ORDER)
         topics = [topic for topic in missing.topics if topic not in doubtful]
+        if equal := [topic for topic in topics if self._equals_record(row, topic, time_ms)]:
+            self._add_unknown(row, equal, Difference.UNKNOWN_ID)
+        topics = [topic for topic in topics if topic not in equal]
         absent = (topic for topic in topics if topic not in missing.others)
         unknown = [topic for topic in absent if self._may_have_expired(topic, pid, number, time_ms)]
         if unknown:
             self._add_unknown(row, unknown, Difference.UNKNOWN)
         if certain := tuple(topic for topic in topics if topic not in unknown):
             self.findings.add_missing(row, missing._replace(topics=certain))
+
+    def _equals_record(self, row: JournalRow, topic: str, time_ms: int | None) -> bool:
+        numbers = self._numbers
+        return numbers is not None and numbers.equals_record_without_id(row, topic, time_ms)
 
     def _may_have_expired(self, topic: str, pid: bytes, number: int, time_ms: int | None) -> bool:
         if not self.topics.retention.deleted:

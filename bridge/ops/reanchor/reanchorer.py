@@ -44,6 +44,36 @@ _WITHOUT_TRIGGER = (
     "no relay had published before `bridge uninstall` and that are gone; if there are any, they "
     "are lost"
 )
+_UNDECIDED = {
+    Difference.UNKNOWN_ID: (
+        "rows have the key and payload of a record from an earlier installation, but no event id "
+        "shows whether they are the same events",
+        "add `--if-unknown skip` if the relay had published them, which loses a new event that "
+        "equals an earlier one, or `--if-unknown publish`, which publishes them all again",
+    ),
+    Difference.UNKNOWN_AGE: (
+        "rows have no record, and may predate `start: now`: they have no id or time above those at "
+        "the first `bridge init`, but may have been committed later",
+        "add `--if-unknown publish`, which also publishes the rows from before the first "
+        "`bridge init` unless you delete them first, or `--if-unknown skip`, which loses the later "
+        "ones; `--dry-run --report FILE` lists them",
+    ),
+    Difference.UNKNOWN_ORDER: (
+        "rows have no record in their compacted topic, and nothing shows whether they are older or "
+        "newer than their key's record",
+        "add `--if-unknown publish` if the table has only unpublished rows of those keys. "
+        "Otherwise add `--if-unknown skip`, and let the application write each key's current state "
+        "again; `--dry-run --report FILE` lists the keys",
+    ),
+    Difference.UNKNOWN: (
+        "events have no record, but the topics' first records were deleted, so it is unknown "
+        "whether they were published",
+        "add `--if-unknown skip` if the relay had published them, or `--if-unknown publish`, which "
+        "may duplicate them; `--dry-run --report FILE` lists them. After `pg_upgrade` or a planned "
+        "failover, use --same-history",
+    ),
+}
+"""The differences that need ``--if-unknown``, with the message and the hint of each."""
 
 
 class Reanchorer(CursorReset):
@@ -107,44 +137,10 @@ class Reanchorer(CursorReset):
                 deletes_rows=self._comparison.deletes_rows(),
                 or_marked=self._or_marked,
             )
-        if self._if_unknown is None and (count := self._comparison.trigger.uncertain):
-            raise OperatorError(
-                f"journal {self._context.name}: the trigger was installed again, and {count} rows "
-                "have the key and payload of a record, but no time or event id that shows whether "
-                "they are the same events",
-                "add `--if-unknown skip` if the relay had published them, which loses a new event "
-                "that equals a deleted one, or `--if-unknown publish`, which publishes them all "
-                "again",
-                code="reanchor-refused",
-            )
-        if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_AGE)):
-            raise OperatorError(
-                f"journal {self._context.name}: {count} rows have no record, and may predate "
-                "`start: now`: they have no id or time above those at the first `bridge init`, but "
-                "may have been committed later",
-                "add `--if-unknown publish`, which also publishes the rows from before the first "
-                "`bridge init` unless you delete them first, or `--if-unknown skip`, which loses "
-                "the later ones; `--dry-run --report FILE` lists them",
-                code="reanchor-refused",
-            )
-        if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN_ORDER)):
-            raise OperatorError(
-                f"journal {self._context.name}: {count} rows have no record in their compacted "
-                "topic, and nothing shows whether they are older or newer than their key's record",
-                "add `--if-unknown publish` if the table has only unpublished rows of those keys. "
-                "Otherwise add `--if-unknown skip`, and let the application write each key's "
-                "current state again; `--dry-run --report FILE` lists the keys",
-                code="reanchor-refused",
-            )
-        if self._if_unknown is None and (count := self.findings.count(Difference.UNKNOWN)):
-            raise OperatorError(
-                f"journal {self._context.name}: {count} events have no record, but the topics' "
-                "first records were deleted, so it is unknown whether they were published",
-                "add `--if-unknown skip` if the relay had published them, or `--if-unknown "
-                "publish`, which may duplicate them; `--dry-run --report FILE` lists them. After "
-                "`pg_upgrade` or a planned failover, use --same-history",
-                code="reanchor-refused",
-            )
+        for kind, (what, hint) in _UNDECIDED.items():
+            if self._if_unknown is None and (count := self._count_unknown(kind)):
+                problem = f"journal {self._context.name}: {count} {what}"
+                raise OperatorError(problem, hint, code="reanchor-refused")
 
     def run(self) -> None:
         """Publish the missing events. Afterwards relays can start.
@@ -216,9 +212,11 @@ class Reanchorer(CursorReset):
 
     def _skips_rows(self) -> bool:
         """Return whether the operator has decided to skip rows that may be unpublished."""
-        kinds = (Difference.UNKNOWN, Difference.UNKNOWN_AGE, Difference.UNKNOWN_ORDER)
-        unknown = map(self.findings.count, kinds)
-        return self._if_unknown == "skip" and any((*unknown, self._comparison.trigger.uncertain))
+        return self._if_unknown == "skip" and any(map(self._count_unknown, _UNDECIDED))
+
+    def _count_unknown(self, kind: Difference) -> int:
+        of_trigger = self._comparison.trigger.uncertain if kind is Difference.UNKNOWN_ID else 0
+        return self.findings.count(kind) + of_trigger
 
     def _newly_lost(self) -> Iterator[LostEvent]:
         """Yield the lost events that no earlier re-anchoring has reported."""

@@ -42,6 +42,7 @@ class Difference(Enum):
         "unknown_order",
         "only in the journal, but their compacted topic may have a later event: see --if-unknown",
     )
+    UNKNOWN_ID = ("unknown_id", "equal to a record that has no event id: see --if-unknown")
     UNKNOWN_AGE = (
         "unknown_age",
         "only in the journal, but they may predate `start: now`: see --if-unknown",

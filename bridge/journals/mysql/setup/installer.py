@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from bridge.errors import SetupError
 from bridge.journals.mysql.binlog.setup.checks import check_dump, check_retention
 from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
@@ -26,6 +27,7 @@ from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, r
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry
+from bridge.journals.shared.log.numbering import NUMBERING_KEY
 from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.restores.witness import new_token
 
@@ -162,6 +164,16 @@ class MysqlInstaller(Installer):
         refuse(check_primary(session))
         refuse(preconditions(session, table))
         refuse(check_dump(session, self._url, table) if table.reader else ())
+        # A first trigger would take the log's installation for its own, and list no existing row.
+        is_first = table.install and engine_of(session, table.read_table) is None
+        has_state = engine_of(session, STATE_TABLE) is not None
+        if is_first and has_state and NUMBERING_KEY in read_state(session, *self._relay):
+            raise SetupError(
+                f"journal {self._relay[1]} is installed for the binary log",
+                "stop the writers, run `bridge uninstall` with the former configuration, and then "
+                "`bridge init` again",
+                code="install-conflict",
+            )
         # Only a warning: the relay may be another user, who is granted its privileges by hand.
         if not relay_role:
             warn_of_risks(check_temporary_tables(session, table, backfills=False))
