@@ -3,6 +3,7 @@
 No table of migration 0001 is changed.
 """
 
+from functools import partial
 from typing import Any
 
 from django.db import migrations, models
@@ -11,152 +12,120 @@ from bridge.django.fields import BytesField, JsonField, NameField, TagsField
 
 __all__ = ["Migration"]
 
+
+def _model(name: str, table: str, base_manager: str = "", **fields: Any) -> migrations.CreateModel:
+    options = {"db_table": table, "default_permissions": ()}
+    if base_manager:
+        options["base_manager_name"] = base_manager
+    return migrations.CreateModel(name=name, fields=list(fields.items()), options=options)
+
+
+def _partition() -> dict[str, Any]:
+    return {"projection": NameField(), "topic": NameField(), "partition": models.IntegerField()}
+
+
+_key = partial(models.CompositePrimaryKey, serialize=False)
+
 _MODELS = [
-    migrations.CreateModel(
-        name="Journal",
-        fields=[
-            ("pk", models.CompositePrimaryKey("persistence_id", "sequence_nr", serialize=False)),
-            ("persistence_id", models.TextField()),
-            ("sequence_nr", models.BigIntegerField()),
-            ("event_type", models.TextField()),
-            ("content_type", models.TextField(default="application/json")),
-            ("payload", BytesField()),
-            ("tags", TagsField(default=list)),
-            ("metadata", JsonField(default=dict)),
-            ("timestamp_ms", models.BigIntegerField()),
-        ],
-        options={
-            "db_table": "bridge_events",
-            "default_permissions": (),
-            "base_manager_name": "objects",
-        },
+    _model(
+        "Journal",
+        "bridge_events",
+        base_manager="objects",
+        pk=_key("persistence_id", "sequence_nr"),
+        persistence_id=models.TextField(),
+        sequence_nr=models.BigIntegerField(),
+        event_type=models.TextField(),
+        content_type=models.TextField(default="application/json"),
+        payload=BytesField(),
+        tags=TagsField(default=list),
+        metadata=JsonField(default=dict),
+        timestamp_ms=models.BigIntegerField(),
     ),
-    migrations.CreateModel(
-        name="ProjectionDeadLetter",
-        fields=[
-            ("projection", NameField()),
-            ("topic", NameField()),
-            ("partition", models.IntegerField()),
-            ("source", NameField()),
-            ("entity", BytesField()),
-            ("sequence_nr", models.BigIntegerField()),
-            ("id", models.BigAutoField(primary_key=True, serialize=False)),
-            ("record_offset", models.BigIntegerField()),
-            ("at_ms", models.BigIntegerField()),
-            ("attributes", models.TextField()),
-            ("payload", BytesField()),
-            ("error", models.TextField(null=True)),
-        ],
-        options={"db_table": "bridge_projection_dead_letters", "default_permissions": ()},
+    _model(
+        "ProjectionDeadLetter",
+        "bridge_projection_dead_letters",
+        **_partition(),
+        source=NameField(),
+        entity=BytesField(),
+        sequence_nr=models.BigIntegerField(),
+        id=models.BigAutoField(primary_key=True, serialize=False),
+        record_offset=models.BigIntegerField(),
+        at_ms=models.BigIntegerField(),
+        attributes=models.TextField(),
+        payload=BytesField(),
+        error=models.TextField(null=True),
     ),
-    migrations.CreateModel(
-        name="ProjectionFailure",
-        fields=[
-            ("projection", NameField()),
-            ("topic", NameField()),
-            ("partition", models.IntegerField()),
-            ("record_offset", models.BigIntegerField()),
-            ("entity", BytesField(null=True)),
-            ("sequence_nr", models.BigIntegerField(null=True)),
-            ("at_ms", models.BigIntegerField()),
-            ("pk", models.CompositePrimaryKey("projection", "topic", "partition", serialize=False)),
-            ("next_offset", models.BigIntegerField()),
-            ("source", models.TextField(null=True)),
-            ("late", models.BooleanField(null=True)),
-            ("error", models.TextField()),
-        ],
-        options={"db_table": "bridge_projection_failures", "default_permissions": ()},
+    _model(
+        "ProjectionFailure",
+        "bridge_projection_failures",
+        **_partition(),
+        record_offset=models.BigIntegerField(),
+        entity=BytesField(null=True),
+        sequence_nr=models.BigIntegerField(null=True),
+        at_ms=models.BigIntegerField(),
+        pk=_key("projection", "topic", "partition"),
+        next_offset=models.BigIntegerField(),
+        source=models.TextField(null=True),
+        late=models.BooleanField(null=True),
+        error=models.TextField(),
     ),
-    migrations.CreateModel(
-        name="ProjectionHead",
-        fields=[
-            ("projection", NameField()),
-            ("topic", NameField()),
-            ("partition", models.IntegerField()),
-            ("source", NameField()),
-            ("entity", BytesField()),
-            ("sequence_nr", models.BigIntegerField()),
-            (
-                "pk",
-                models.CompositePrimaryKey(
-                    "projection", "topic", "source", "entity", serialize=False
-                ),
-            ),
-            ("seen_offset", models.BigIntegerField()),
-        ],
-        options={"db_table": "bridge_projection_heads", "default_permissions": ()},
+    _model(
+        "ProjectionHead",
+        "bridge_projection_heads",
+        **_partition(),
+        source=NameField(),
+        entity=BytesField(),
+        sequence_nr=models.BigIntegerField(),
+        pk=_key("projection", "topic", "source", "entity"),
+        seen_offset=models.BigIntegerField(),
     ),
-    migrations.CreateModel(
-        name="ProjectionLateEvent",
-        fields=[
-            ("projection", NameField()),
-            ("topic", NameField()),
-            ("partition", models.IntegerField()),
-            ("source", NameField()),
-            ("entity", BytesField()),
-            ("sequence_nr", models.BigIntegerField()),
-            (
-                "pk",
-                models.CompositePrimaryKey(
-                    "projection", "topic", "source", "entity", "sequence_nr", serialize=False
-                ),
-            ),
-            ("seen_offset", models.BigIntegerField()),
-        ],
-        options={"db_table": "bridge_projection_late", "default_permissions": ()},
+    _model(
+        "ProjectionLateEvent",
+        "bridge_projection_late",
+        **_partition(),
+        source=NameField(),
+        entity=BytesField(),
+        sequence_nr=models.BigIntegerField(),
+        pk=_key("projection", "topic", "source", "entity", "sequence_nr"),
+        seen_offset=models.BigIntegerField(),
     ),
-    migrations.CreateModel(
-        name="ProjectionOffset",
-        fields=[
-            ("projection", NameField()),
-            ("topic", NameField()),
-            ("partition", models.IntegerField()),
-            ("pk", models.CompositePrimaryKey("projection", "topic", "partition", serialize=False)),
-            ("epoch", models.BigIntegerField()),
-            ("next_offset", models.BigIntegerField()),
-            ("topic_id", models.TextField()),
-            ("leader_epoch", models.IntegerField(null=True)),
-        ],
-        options={"db_table": "bridge_projection_offsets", "default_permissions": ()},
+    _model(
+        "ProjectionOffset",
+        "bridge_projection_offsets",
+        **_partition(),
+        pk=_key("projection", "topic", "partition"),
+        epoch=models.BigIntegerField(),
+        next_offset=models.BigIntegerField(),
+        topic_id=models.TextField(),
+        leader_epoch=models.IntegerField(null=True),
     ),
-    migrations.CreateModel(
-        name="ProjectionSkippedEvent",
-        fields=[
-            ("projection", NameField()),
-            ("topic", NameField()),
-            ("partition", models.IntegerField()),
-            ("record_offset", models.BigIntegerField()),
-            ("entity", BytesField(null=True)),
-            ("sequence_nr", models.BigIntegerField(null=True)),
-            ("at_ms", models.BigIntegerField()),
-            ("id", models.BigAutoField(primary_key=True, serialize=False)),
-            ("action", models.TextField()),
-            ("operator", models.TextField()),
-            ("note", models.TextField()),
-        ],
-        options={"db_table": "bridge_projection_skipped", "default_permissions": ()},
+    _model(
+        "ProjectionSkippedEvent",
+        "bridge_projection_skipped",
+        **_partition(),
+        record_offset=models.BigIntegerField(),
+        entity=BytesField(null=True),
+        sequence_nr=models.BigIntegerField(null=True),
+        at_ms=models.BigIntegerField(),
+        id=models.BigAutoField(primary_key=True, serialize=False),
+        action=models.TextField(),
+        operator=models.TextField(),
+        note=models.TextField(),
     ),
-    migrations.CreateModel(
-        name="ProjectionTable",
-        fields=[
-            ("pk", models.CompositePrimaryKey("projection", "table_name", serialize=False)),
-            ("projection", NameField()),
-            ("table_name", NameField()),
-            ("expected_rows", models.BigIntegerField(null=True)),
-        ],
-        options={
-            "db_table": "bridge_projection_tables",
-            "default_permissions": (),
-            "base_manager_name": "objects",
-        },
+    _model(
+        "ProjectionTable",
+        "bridge_projection_tables",
+        base_manager="objects",
+        pk=_key("projection", "table_name"),
+        projection=NameField(),
+        table_name=NameField(),
+        expected_rows=models.BigIntegerField(null=True),
     ),
-    migrations.CreateModel(
-        name="ProjectionTags",
-        fields=[
-            ("projection", NameField(primary_key=True, serialize=False)),
-            ("topics", models.TextField(null=True)),
-        ],
-        options={"db_table": "bridge_projection_tags", "default_permissions": ()},
+    _model(
+        "ProjectionTags",
+        "bridge_projection_tags",
+        projection=NameField(primary_key=True, serialize=False),
+        topics=models.TextField(null=True),
     ),
 ]
 
