@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from itertools import count
 from typing import Protocol
 
-__all__ = ["TimeLimit", "attempts"]
+__all__ = ["attempts"]
 
 
 class TimeLimit(Protocol):

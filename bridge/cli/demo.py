@@ -11,7 +11,7 @@ from bridge.cli.options import json_option
 from bridge.cli.progress import ProgressLine
 from bridge.cli.signals import DeferredInterrupt
 
-__all__ = ["EXIT_NOT_CLEAN", "demo"]
+__all__ = ["demo"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 

@@ -19,7 +19,7 @@ from bridge.errors import BridgeError
 from bridge.kafka.client.deadline import restore_waits
 from bridge.redact import redact
 
-__all__ = ["EXIT_BROKEN_PIPE", "EXIT_INTERNAL", "EXIT_INTERRUPTED", "main", "run"]
+__all__ = ["main", "run"]
 
 EXIT_INTERNAL: Final = 70
 EXIT_INTERRUPTED: Final = 130  # 128 + SIGINT, as a shell reports it

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from bridge.config import Config
     from bridge.ops.verify.watch import Round, VerifyWatcher
 
-__all__ = ["EXIT_DIFFERENT", "verify", "watch_journal"]
+__all__ = ["verify", "watch_journal"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 

@@ -10,7 +10,7 @@ from pydantic import BaseModel, SecretStr
 from bridge.config.models import Config
 from bridge.config.problems import KeyPath
 
-__all__ = ["fields_at", "is_integer", "is_text", "known_paths", "member_of", "type_at"]
+__all__ = ["fields_at", "is_integer", "is_text", "known_paths", "type_at"]
 
 Annotation = object
 ROOT: Annotation = Config

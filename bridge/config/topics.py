@@ -5,11 +5,7 @@ from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import Annotated, Final, Self
 
-from pydantic import (
-    Field,
-    field_validator,
-    model_validator,
-)
+from pydantic import Field, field_validator, model_validator
 
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.values import OneOrMany, ReplicationFactor, SettingValue, WholeNumber

@@ -16,7 +16,7 @@ from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.own_schema import own_schema_name
 from bridge.journals.sqlite.db.connection import database_errors, path_of
 
-__all__ = ["BEGINNING", "DemoDatabase", "DemoSession", "SqliteDatabase", "open_database"]
+__all__ = ["BEGINNING", "DemoDatabase", "open_database"]
 
 Cursor = tuple[int, str, int]
 """Timestamp, persistence id and sequence number of the last event seen."""
@@ -212,10 +212,7 @@ class PostgresDatabase:
             session.create()
 
     def connect(self) -> DemoSession:
-        from bridge.journals.postgres.db.connection import (  # noqa: PLC0415 - an extra
-            connect,
-            database_errors,
-        )
+        from bridge.journals.postgres.db.connection import connect, database_errors  # noqa: PLC0415 - an extra
 
         serialize = f"LOCK TABLE {self._schema}.events IN SHARE ROW EXCLUSIVE MODE"
         dialect = DemoDialect(self.name, "%s", f"{self._schema}.", "BEGIN", serialize)

@@ -20,7 +20,7 @@ from bridge.core.model.rows import (
 from bridge.envelope.headers import APPENDED_HEADER_BYTES
 from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts
 
-__all__ = ["COPY_HEADER", "copied_number", "copied_rows", "copy_records"]
+__all__ = ["copied_number", "copied_rows", "copy_records"]
 
 COPY_HEADER: Final = "bridge_dlq_copy"
 """The event's sequence number, the record's index from 1, and their count, joined by ``/``."""

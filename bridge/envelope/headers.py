@@ -30,7 +30,6 @@ __all__ = [
     "Header",
     "HeaderFactory",
     "HeaderNameError",
-    "HeaderParts",
     "Kind",
     "ReservedHeaderError",
     "encode_nul_values",

@@ -22,14 +22,7 @@ from bridge.kafka.admin.topics import (
 )
 from bridge.kafka.factory import literal_tags, topic_defaults, topic_names
 
-__all__ = [
-    "TAG_ROWS",
-    "PlannedTopic",
-    "kafka_topics_script",
-    "planned_topics",
-    "sampled_tags",
-    "strimzi_topics",
-]
+__all__ = ["TAG_ROWS", "kafka_topics_script", "planned_topics", "sampled_tags", "strimzi_topics"]
 
 TAG_ROWS = 100_000
 """Rows sampled for their tags; scanning a large journal would take too long."""

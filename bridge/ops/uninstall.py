@@ -22,7 +22,7 @@ from bridge.ops.dlq.listing import summary_of
 from bridge.ops.status.collect import LAG_LIMIT
 from bridge.relay.process.outbox_purger import JournalProgress, published_by_all
 
-__all__ = ["Removal", "uninstall_journal"]
+__all__ = ["uninstall_journal"]
 
 _DRAIN = (
     "replay or discard any events that `bridge dlq list` shows, stop the writers and relays, and "

@@ -32,7 +32,7 @@ from bridge.projections.stores.control import (
 )
 from bridge.projections.worker.ports import PartitionId
 
-__all__ = ["Repairs", "RetryResult"]
+__all__ = ["Repairs"]
 
 _log = get_logger("bridge.projection")
 

@@ -13,15 +13,7 @@ from bridge.core.projection.offsets import DEDUPE_WINDOW_OFFSETS, IncomingEvent,
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
 from bridge.projections.stores.control import PartitionStart, control_of
 
-__all__ = [
-    "BY_ENTITY",
-    "REPLAY_PREFIX",
-    "Replays",
-    "ResetPlan",
-    "plan_reset",
-    "read_replays",
-    "without_replays",
-]
+__all__ = ["REPLAY_PREFIX", "Replays", "ResetPlan", "plan_reset", "read_replays", "without_replays"]
 
 _Partition = tuple[str, int]
 _Offsets = Mapping[_Partition, StoredOffset]

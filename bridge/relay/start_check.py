@@ -13,7 +13,7 @@ from bridge.journals.ports.start import RecordsStart, StartRecord
 from bridge.journals.registry import open_installer
 from bridge.logs import get_logger
 
-__all__ = ["IgnoredStart", "StartCheckedJournal", "ignored_start", "require_first_cursor"]
+__all__ = ["StartCheckedJournal", "ignored_start", "require_first_cursor"]
 
 _REANCHOR = "run `bridge cursors reanchor`, which publishes them after the newer events"
 _REINSTALL = (

@@ -22,15 +22,7 @@ from bridge.ops.status.bypassed import UnseenRows, unseen_rows
 from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.relay.process.takeover_check import installation_problem
 
-__all__ = [
-    "BypassedRows",
-    "JournalFacts",
-    "JournalProbe",
-    "LagMeter",
-    "LossReader",
-    "MeasuredLag",
-    "StandbyProbe",
-]
+__all__ = ["BypassedRows", "JournalProbe", "LagMeter", "LossReader", "MeasuredLag", "StandbyProbe"]
 
 _REST_FACTOR = 50
 """Pause this many times as long as a query took, so that it uses at most 2 % of the time."""

@@ -9,14 +9,7 @@ from bridge.core.model.published_head import MAX_HOLES, PublishedHead
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.pending_holes import PendingHoles
 
-__all__ = [
-    "NO_CUTOFF",
-    "ContiguousPrefix",
-    "Cutoff",
-    "ReadyEvent",
-    "contiguous_prefix",
-    "next_event",
-]
+__all__ = ["NO_CUTOFF", "Cutoff", "ReadyEvent", "contiguous_prefix", "next_event"]
 
 _new = tuple.__new__
 """Builds a named tuple twice as fast as its own constructor; this runs for every event."""

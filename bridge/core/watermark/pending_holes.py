@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.id_ranges import IdRange
 
-__all__ = ["MAX_PENDING_HOLES", "PendingHole", "PendingHoles"]
+__all__ = ["MAX_PENDING_HOLES", "PendingHoles"]
 
 MAX_PENDING_HOLES = 10_000
 """Most entities tracked at a time. The sweep finds the others again."""

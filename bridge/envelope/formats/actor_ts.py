@@ -10,7 +10,7 @@ from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.exact_json import parse_json, write_json
 from bridge.errors import shortened
 
-__all__ = ["VERSION_HEADER", "unwrap"]
+__all__ = ["unwrap"]
 
 VERSION_HEADER = "event_version"
 """The version of an adapted event. It is not reserved, so projections find it in the metadata."""

@@ -12,7 +12,7 @@ from bridge.envelope.formats.cloudevents import decode_cloudevent
 from bridge.envelope.formats.debezium import DebeziumFormat, decode_debezium
 from bridge.envelope.headers import FORMAT_HEADER
 
-__all__ = ["FetchSchema", "PayloadDecoder", "SchemaRef"]
+__all__ = ["PayloadDecoder"]
 
 SchemaRef = tuple[int, str]
 """A schema's id in the registry, and its fingerprint."""

@@ -36,7 +36,7 @@ from bridge.errors import BridgeError, ConfigError, SetupError
 from bridge.journals.cassandra.tls import TLS_OPTIONS, Tls
 from bridge.writer.cassandra.driver import DRIVER_ERRORS
 
-__all__ = ["CassandraSession", "CassandraUrl", "cassandra_errors"]
+__all__ = ["CassandraSession", "cassandra_errors"]
 
 _CONNECT_S = 5.0
 _REQUEST_S = 12.0

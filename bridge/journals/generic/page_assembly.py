@@ -15,7 +15,7 @@ from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
 
-__all__ = ["IDS_AT_ONCE", "IdPage", "PageQueries", "page_by_id", "portions"]
+__all__ = ["IDS_AT_ONCE", "IdPage", "page_by_id", "portions"]
 
 IDS_AT_ONCE: Final = 500
 """Missing ids in one statement; Oracle allows 1,000."""

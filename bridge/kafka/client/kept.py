@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient
 
 from bridge.kafka.client.settings import KafkaSettings
 
-__all__ = ["KEPT_LIMIT_S", "ClientSlot", "KeptClients", "kept_clients"]
+__all__ = ["KEPT_LIMIT_S", "ClientSlot", "kept_clients"]
 
 KEPT_LIMIT_S = 2.0
 """How long a kept client may be silent before it is replaced."""

@@ -18,7 +18,7 @@ from bridge.kafka.client.deadline import STOP_GRACE_S
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 
-__all__ = ["REBALANCE_S", "GroupConsumer", "RebalanceListener", "client_options"]
+__all__ = ["GroupConsumer", "RebalanceListener", "client_options"]
 
 _FIELDS = attrgetter(*InboundRecord._fields)
 _inbound = partial(tuple.__new__, InboundRecord)

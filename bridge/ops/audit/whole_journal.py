@@ -16,11 +16,7 @@ from bridge.core.model.positions import (
     SequencePosition,
     WindowPosition,
 )
-from bridge.core.model.rows import (
-    EncodedRowKey,
-    JournalRow,
-    persistence_id_text,
-)
+from bridge.core.model.rows import EncodedRowKey, JournalRow, persistence_id_text
 from bridge.core.relay.resharding import unfinished
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import JournalReader

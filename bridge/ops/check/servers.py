@@ -34,10 +34,7 @@ from bridge.ops.discover.differences import zone_problems
 from bridge.ops.install import placement
 from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.status.clean_up import clean_up_report
-from bridge.ops.status.collect import (
-    open_journal_health,
-    unpublished_rows,
-)
+from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
 from bridge.ops.topic_plan import TAG_ROWS

@@ -23,7 +23,7 @@ from bridge.ops.debezium_import.topics import topics_section
 from bridge.ops.debezium_import.transforms import Transforms
 from bridge.redact import redact
 
-__all__ = ["Arguments", "Translation", "translate"]
+__all__ = ["Arguments", "translate"]
 
 _BROKER_OPTIONS: Final = (
     "producer.override.bootstrap.servers",

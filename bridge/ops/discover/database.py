@@ -25,7 +25,7 @@ from bridge.journals.shared.named_sql import like_pattern, named_statements
 from bridge.ops.discover.guessing import status_columns
 from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
 
-__all__ = ["BINLOG_SETTINGS", "CatalogColumn", "DatabaseSurvey"]
+__all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
 
 _TIMEOUT_S: Final = 10
 _ROWS: Final = 20

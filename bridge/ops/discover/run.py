@@ -15,7 +15,7 @@ from bridge.ops.discover.sample import sample_record
 from bridge.ops.discover.tables import TableFacts
 from bridge.ops.text import printable
 
-__all__ = ["DiscoveredConfig", "discover_config"]
+__all__ = ["discover_config"]
 
 _SAMPLED_SHAPES: Final = 10
 _SAMPLED_MEMBERS: Final = 5

@@ -16,7 +16,7 @@ from bridge.ops.context import JournalContext
 from bridge.ops.identity import operator_name
 from bridge.retry import attempts
 
-__all__ = ["ReleaseResults", "ReleaseTargets", "find_parked", "release"]
+__all__ = ["ReleaseResults", "find_parked", "release"]
 
 _PAUSE_S = 0.25
 

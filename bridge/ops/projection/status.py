@@ -18,7 +18,7 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure, control_of
 from bridge.projections.worker.ports import PartitionId
 
-__all__ = ["CatchUp", "error_line", "projection_status", "status_lines"]
+__all__ = ["CatchUp", "projection_status", "status_lines"]
 
 
 _ABANDONED_CHECKS = 20

@@ -22,7 +22,7 @@ from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_state import TopicState
 
-__all__ = ["EarlierEvents", "TriggerHistory", "trigger_history"]
+__all__ = ["TriggerHistory", "trigger_history"]
 
 _TABLES = """
 CREATE TABLE known (pid BLOB, digest INTEGER, id INTEGER, number INTEGER, is_letter INTEGER);

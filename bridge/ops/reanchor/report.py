@@ -12,7 +12,7 @@ from bridge.errors import OperatorError
 from bridge.ops.reanchor.filter import MissingRecords
 from bridge.ops.reanchor.topic_index import LostRecord
 
-__all__ = ["MAX_LOST_ENTITIES", "DiffReport", "Difference", "IfUnknown"]
+__all__ = ["DiffReport", "Difference", "IfUnknown"]
 
 IfUnknown = Literal["skip", "publish"]
 """The operator's decision for events that have no record, but may have been published."""

@@ -29,11 +29,7 @@ from bridge.journals.ports.health import (
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.membership import GroupMember
-from bridge.kafka.factory import (
-    pause_store,
-    published_heads,
-    relay_group,
-)
+from bridge.kafka.factory import pause_store, published_heads, relay_group
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.audit.losses import losses_in_database, open_losses
 from bridge.ops.context import JournalContext
@@ -50,12 +46,7 @@ from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.slot import retained_wal_problems
 
-__all__ = [
-    "JournalStatus",
-    "collect_status",
-    "open_journal_health",
-    "unpublished_rows",
-]
+__all__ = ["JournalStatus", "collect_status", "open_journal_health", "unpublished_rows"]
 
 LAG_LIMIT = 100_000
 """The most rows counted: a status must not take as long as catching up."""

@@ -16,7 +16,6 @@ __all__ = [
     "ExpectedRecord",
     "FoundRecord",
     "MatchOutcome",
-    "PartitionFor",
     "differing_parts",
     "flag_out_of_order",
     "match",

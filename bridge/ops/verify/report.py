@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from bridge.core.model.losses import Losses
 
-__all__ = ["EXAMPLES", "NOT_COMPARED", "Example", "FindingKind", "Report", "ReportedFindings"]
+__all__ = ["EXAMPLES", "Example", "FindingKind", "Report", "ReportedFindings"]
 
 EXAMPLES = 10
 """Only this many examples of each kind are kept."""

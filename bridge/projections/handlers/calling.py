@@ -16,13 +16,7 @@ from bridge.projections.handlers.signatures import is_async, is_generator, is_ki
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
 
-__all__ = [
-    "HandlerCaller",
-    "RepeatBatchError",
-    "call_with",
-    "finish",
-    "is_generator",
-]
+__all__ = ["HandlerCaller", "RepeatBatchError", "call_with", "finish", "is_generator"]
 
 _Handler = Callable[..., Any]
 

@@ -27,10 +27,7 @@ from bridge.projections.stores.base import (
     FormerOwnerError,
     locks_of,
 )
-from bridge.projections.stores.control import (
-    DeadLetter,
-    require_control,
-)
+from bridge.projections.stores.control import DeadLetter, require_control
 from bridge.projections.worker.batches import (
     BatchBuilder,
     BatchItem,

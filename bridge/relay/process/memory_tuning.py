@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from bridge.kafka.client.lifecycle import collect_garbage
 
-__all__ = ["collect_until", "collecting_garbage", "release_free_memory", "tune_gc", "tune_relay"]
+__all__ = ["collect_until", "collecting_garbage", "tune_gc", "tune_relay"]
 
 YOUNG_OBJECTS = 200_000
 """Net container allocations between collections; more than a full page of rows creates."""

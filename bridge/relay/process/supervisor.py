@@ -31,7 +31,7 @@ from bridge.relay.process.instance import KAFKA_OUTAGES, Trouble
 from bridge.relay.shard.observer import InstanceReport
 from bridge.relay.shard.runtime import Inbox, Runtime
 
-__all__ = ["Instance", "Reanchor", "RelaySupervisor"]
+__all__ = ["Reanchor", "RelaySupervisor"]
 
 _log = get_logger("bridge.relay")
 

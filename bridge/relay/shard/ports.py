@@ -28,7 +28,6 @@ __all__ = [
     "Publisher",
     "Purger",
     "RowFilter",
-    "SiblingCursors",
     "StateReaders",
     "failed",
 ]

@@ -27,13 +27,7 @@ from bridge.envelope.transactions import resumed_header
 from bridge.errors import BridgeError, FencedError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.relay.shard.loss_notes import LossNotes
-from bridge.relay.shard.ports import (
-    CursorStore,
-    Ownership,
-    Publisher,
-    StateReaders,
-    failed,
-)
+from bridge.relay.shard.ports import CursorStore, Ownership, Publisher, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 

@@ -15,7 +15,7 @@ from bridge.kafka.admin.topic_requirements import (
     uneven_partitions,
 )
 
-__all__ = ["TagTopicAdmin", "TakeOverChecks", "TopicCatalog"]
+__all__ = ["TagTopicAdmin", "TopicCatalog"]
 
 _FATAL_FOR_ALL = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol", "topic-settings")
 

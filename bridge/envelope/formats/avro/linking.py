@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from bridge.envelope.formats.avro.model import NAMED, PRIMITIVES, AvroType, Field, is_integer
 from bridge.errors import shortened
 
-__all__ = ["Linked", "SharedTypes", "link", "shared_types"]
+__all__ = ["SharedTypes", "link", "shared_types"]
 
 _CONTENT: Final = {"array": "items", "map": "values"}
 _DEFINING: Final = (*NAMED, "error")

@@ -9,11 +9,7 @@ from uuid import UUID
 
 from bridge.envelope.formats.avro.binary import branch_of, symbol_datums
 from bridge.envelope.formats.avro.model import AvroType
-from bridge.envelope.formats.avro.scalars import (
-    MismatchError,
-    read_decimal,
-    scalar_converter,
-)
+from bridge.envelope.formats.avro.scalars import MismatchError, read_decimal, scalar_converter
 from bridge.envelope.formats.avro.times import TimeRules, TimeType, is_time
 from bridge.envelope.formats.avro.unions import mean_the_same
 

@@ -17,13 +17,7 @@ from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
 from bridge.journals.mysql.setup.older_rows import reserved
 from bridge.journals.mysql.setup.trigger_definitions import REPEATED
 from bridge.journals.mysql.setup.unnumbered_events import all_have_keys
-from bridge.journals.ports.verify import (
-    Numbers,
-    RowState,
-    SourceEvent,
-    source_event,
-    state_by_id,
-)
+from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, state_by_id
 from bridge.journals.shared.verify.digests import MAX_TEXT_BYTES, RowContent, row_content
 from bridge.journals.shared.verify.source import (
     SqlSource,

@@ -22,7 +22,7 @@ from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER
 from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 
-__all__ = ["Installed", "Triggers", "has_uncopied"]
+__all__ = ["Triggers", "has_uncopied"]
 
 _UPGRADE = "run `bridge init`; writers and relays can keep running"
 _NEW_COLUMN = re.compile(r"NEW\.`((?:[^`]|``)+)`")

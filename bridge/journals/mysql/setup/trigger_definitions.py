@@ -12,14 +12,7 @@ from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTab
 from bridge.journals.shared.rows.mapper import PROBLEM_PREFIX
 from bridge.layouts import Layout
 
-__all__ = [
-    "FORMAT_3_HANDLER",
-    "FORMAT_LABEL",
-    "REPEATED",
-    "UNCOPIED",
-    "Definition",
-    "definitions",
-]
+__all__ = ["FORMAT_3_HANDLER", "FORMAT_LABEL", "REPEATED", "UNCOPIED", "definitions"]
 
 FORMAT_LABEL = "bridge2_"
 """Starts the body of a trigger of format 2 or a later one."""

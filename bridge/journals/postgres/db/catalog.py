@@ -16,7 +16,6 @@ __all__ = [
     "Index",
     "PostgresColumn",
     "Schema",
-    "SequenceSettings",
     "Trigger",
     "columns",
     "has_parsers",

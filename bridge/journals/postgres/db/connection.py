@@ -16,14 +16,7 @@ from bridge.journals.ports.findings import Finding
 from bridge.journals.postgres.db.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
 from bridge.redact import redact
 
-__all__ = [
-    "check_primary",
-    "connect",
-    "database_errors",
-    "interrupt",
-    "is_pooled",
-    "own_session",
-]
+__all__ = ["check_primary", "connect", "database_errors", "interrupt", "is_pooled", "own_session"]
 
 CANCEL_TIMEOUT_S = 2.0
 

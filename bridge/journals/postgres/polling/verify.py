@@ -18,13 +18,7 @@ from bridge.core.model.positions import (
     WindowPosition,
 )
 from bridge.journals.ports.findings import refuse
-from bridge.journals.ports.verify import (
-    Numbers,
-    RowState,
-    SourceEvent,
-    source_event,
-    state_by_id,
-)
+from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, state_by_id
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import check_primary, connect, database_errors
 from bridge.journals.postgres.db.home import located
@@ -40,11 +34,7 @@ from bridge.journals.postgres.db.table_expressions import (
 )
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.shared.verify.digests import MAX_TEXT_BYTES, row_content
-from bridge.journals.shared.verify.source import (
-    SqlSource,
-    position_and_origin,
-    texts_of,
-)
+from bridge.journals.shared.verify.source import SqlSource, position_and_origin, texts_of
 
 __all__ = ["PostgresSource"]
 

@@ -20,7 +20,7 @@ from bridge.journals.postgres.db.pages import fetch_all, take_rows
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.shared.rows.raw import SORT_KEY, RawRow
 
-__all__ = ["WindowPage", "WindowReader"]
+__all__ = ["WindowReader"]
 
 SHARED_ROWS = 500
 """A shard fetches a window of up to this many rows whole: more statements would cost more."""

@@ -22,7 +22,7 @@ from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 from bridge.layouts.zones import offset_lists
 
-__all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]
+__all__ = ["FORMAT", "Damage", "drift", "record_statement"]
 
 FORMAT = 4
 """Version of the triggers and tables that `bridge init` creates. Format 1 has no record."""

@@ -15,7 +15,6 @@ from bridge.layouts import Layout
 
 __all__ = [
     "SqlSource",
-    "TagReader",
     "position_and_origin",
     "state_in_backfill",
     "tag_reader",

@@ -8,12 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.positions import (
-    GapsPosition,
-    Position,
-    SequencePosition,
-    WindowPosition,
-)
+from bridge.core.model.positions import GapsPosition, Position, SequencePosition, WindowPosition
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.errors import SetupError
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event

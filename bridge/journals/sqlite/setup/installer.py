@@ -15,11 +15,7 @@ from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
 from bridge.journals.sqlite.db.connection import connect, database_errors, immediate
-from bridge.journals.sqlite.db.required_columns import (
-    has_unique_key,
-    table_exists,
-    without_rowid,
-)
+from bridge.journals.sqlite.db.required_columns import has_unique_key, table_exists, without_rowid
 from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import STATE_TABLE, SqliteTable
 from bridge.journals.sqlite.setup.inspect import inspect, installed, preconditions

@@ -23,7 +23,7 @@ from bridge.envelope.records import SEND_TIME
 from bridge.envelope.transactions import TransactionRecords
 from bridge.kafka.client.offsets import PartitionId
 
-__all__ = ["Compression", "PendingRecords", "RecordBatch", "compression_of"]
+__all__ = ["PendingRecords", "RecordBatch", "compression_of"]
 
 _FRAME = Struct(">qiibI")
 """Base offset, length of the rest, leader epoch, magic, and the checksum of what follows."""

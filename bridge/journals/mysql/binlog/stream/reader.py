@@ -27,7 +27,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.log.silence import LogSilence
 
-__all__ = ["LogPage", "LogReader", "open_log", "pending_rows"]
+__all__ = ["LogReader", "open_log", "pending_rows"]
 
 READ_S = 0.5
 """How long to wait for rows while the log holds only other tables' transactions."""

@@ -42,7 +42,6 @@ __all__ = [
     "failover_statements",
     "relist_rows",
     "removal_statements",
-    "resume_slot",
     "slot_statements",
 ]
 

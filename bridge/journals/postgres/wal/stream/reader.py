@@ -27,7 +27,7 @@ from bridge.journals.postgres.wal.stream.pgoutput import (
     is_transactional,
 )
 
-__all__ = ["WalPage", "WalReader"]
+__all__ = ["WalReader"]
 
 READ_S = 0.5
 """How long to wait for rows while the server decodes the WAL of other tables."""
