@@ -9,9 +9,14 @@ from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.watermark.collector import EventCollector
 from bridge.core.watermark.contiguous import NO_CUTOFF
-from bridge.core.watermark.requests import IndexKey, IndexRead, ReadIndex, StoreRequest
+from bridge.core.watermark.requests import (
+    IndexKey,
+    IndexRead,
+    ReadIndex,
+    StoreRequest,
+    unpublished_among,
+)
 from bridge.core.watermark.scan import DutyCycle, Scan, ScanResult, ScanTime, WatermarkSettings
-from bridge.core.watermark.unpublished import unpublished_among
 
 __all__ = ["IndexScan", "index_key"]
 

@@ -1,9 +1,11 @@
 """The requests that `bridge.core.watermark.planner` yields, and their responses."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow
 
 __all__ = [
@@ -24,6 +26,8 @@ __all__ = [
     "ReadIndex",
     "StoreRequest",
     "leading_ranges",
+    "unpublished_among",
+    "unpublished_up_to",
 ]
 
 IndexKey = tuple[int, str, int]
@@ -192,3 +196,22 @@ StoreRequest = (
     | ReadHeads
     | ReadEvents
 )
+
+
+def unpublished_among(
+    pid: str, head: PublishedHead, numbers: Collection[int]
+) -> Iterable[EventRange]:
+    """Yield ranges for the unpublished `numbers`, and for all between the head and them."""
+    if head.holes:
+        in_holes = IdRanges.of(sorted({number for number in numbers if number in head.holes}))
+        yield from (EventRange(pid, first, last) for first, last in in_holes.ranges)
+    if (highest := max(numbers, default=0)) > head.last:
+        yield EventRange(pid, head.last + 1, highest)
+
+
+def unpublished_up_to(pid: str, head: PublishedHead, last: int) -> Iterable[EventRange]:
+    """Yield ranges for all unpublished events up to `last`, including the holes."""
+    if head.holes:
+        yield from (EventRange(pid, *hole) for hole in head.holes.ranges)
+    if last > head.last:
+        yield EventRange(pid, head.last + 1, last)

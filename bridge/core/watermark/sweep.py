@@ -8,9 +8,13 @@ from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.watermark.collector import EventCollector
 from bridge.core.watermark.feed_scan import FeedScan
-from bridge.core.watermark.requests import EntitiesListed, ListEntities, StoreRequest
+from bridge.core.watermark.requests import (
+    EntitiesListed,
+    ListEntities,
+    StoreRequest,
+    unpublished_up_to,
+)
 from bridge.core.watermark.scan import DutyCycle, Scan, ScanResult, ScanTime, WatermarkSettings
-from bridge.core.watermark.unpublished import unpublished_up_to
 
 __all__ = ["Sweep"]
 

@@ -9,8 +9,7 @@ from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import Position
 from bridge.core.model.published_head import NOTHING_PUBLISHED
 from bridge.core.model.rows import JournalRow
-from bridge.core.watermark.requests import EventRange
-from bridge.core.watermark.unpublished import unpublished_up_to
+from bridge.core.watermark.requests import EventRange, unpublished_up_to
 from bridge.errors import OperatorError
 from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag

@@ -11,8 +11,7 @@ from bridge.config.variables import expand, referenced
 from bridge.errors import BridgeError, ConfigError
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.ops.config_text import app_name, commented_yaml, masked_controls, validated
-from bridge.ops.debezium_import.catalog import read_columns
-from bridge.ops.debezium_import.columns import TypeResolver
+from bridge.ops.debezium_import.columns import TypeResolver, read_columns
 from bridge.ops.debezium_import.connector import Connector
 from bridge.ops.debezium_import.converters import Converters
 from bridge.ops.debezium_import.database import EventSource, locate_outbox, scheme_of

@@ -5,7 +5,7 @@ import weakref
 
 import pytest
 
-from bridge.relay.process import memory_tuning as garbage
+from bridge.relay.process import memory_tuning
 from tests.waiting import wait_until
 
 
@@ -31,12 +31,12 @@ def test_each_pause_frees_the_cycles_that_have_outlived_an_earlier_collection():
         living.update(in_use)
         return len(counts) == 4
 
-    garbage.collect_until(wait)
+    memory_tuning.collect_until(wait)
     assert counts == [0, 10, 10, 10]
 
 
 def test_a_thread_collects_while_the_block_runs(monkeypatch):
-    monkeypatch.setattr(garbage, "_SHORTEST_PAUSE_S", 0.01)
+    monkeypatch.setattr(memory_tuning, "_SHORTEST_PAUSE_S", 0.01)
     cycle = weakref.ref(_Cycle())
-    with garbage.collecting_garbage():
+    with memory_tuning.collecting_garbage():
         wait_until(lambda: cycle() is None, 60, "a collection")

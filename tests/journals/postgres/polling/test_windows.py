@@ -52,8 +52,8 @@ def app(application, request):
 
 @pytest.mark.parametrize("cursor_life_s", [60, -1])
 def test_windows_of_any_size_come_whole_and_in_order(app, monkeypatch, cursor_life_s):
-    monkeypatch.setattr("bridge.journals.postgres.db.catch_up.CURSOR_LIFE_S", cursor_life_s)
-    monkeypatch.setattr("bridge.journals.postgres.db.catch_up.SORT_COST_FACTOR", -1)
+    monkeypatch.setattr("bridge.journals.postgres.db.pages.CURSOR_LIFE_S", cursor_life_s)
+    monkeypatch.setattr("bridge.journals.postgres.db.pages.SORT_COST_FACTOR", -1)
     reader, last = _Reader(app), 0
     for count in (35, 10, 1, 10, 11, 20, 3, 21):
         app.run(_INSERT, last + 1, last + count)
