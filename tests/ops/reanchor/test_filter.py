@@ -159,7 +159,7 @@ def test_findings_name_the_first_of_each_kind_and_keep_the_numbers_as_runs() -> 
         for record in index.lost():
             findings.add_lost(record)
     assert findings.lost == {"p": ((1, 19), (30, 30))}
-    assert [findings.count(kind) for kind in Difference] == [1, 1, 20, 0, 0, 0]
+    assert [findings.count(kind) for kind in Difference] == [1, 1, 20, 0, 0, 0, 0]
     shown = [line.strip() for line in findings.lines()]
     assert "'p'/1 in shop.a" in shown
     assert "… and 10 more" in shown
