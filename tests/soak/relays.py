@@ -10,7 +10,7 @@ from tests.hostile.relays import Relay
 from tests.hostile.targets import HostileTarget
 from tests.integration.stage import DEFAULTS, Stage
 from tests.service.port import served
-from tests.soak.usage import Usage, floors, growth, usage_of
+from tests.soak.usage import Usage, growth, levels, usage_of
 
 __all__ = ["WatchedRelay", "watched_relay"]
 
@@ -40,7 +40,7 @@ class WatchedRelay:
 
     def summary(self) -> str:
         """Return a line with the values that `require_level` compares."""
-        compared = zip(Usage._fields, *floors(self.samples), strict=True)
+        compared = zip(Usage._fields, *levels(self.samples), strict=True)
         values = ", ".join(f"{name} {early:.0f} -> {late:.0f}" for name, early, late in compared)
         return f"{self.stage.target.name}: attached {self.logged('attached')} times; {values}"
 

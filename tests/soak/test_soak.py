@@ -25,7 +25,7 @@ def test_a_short_run_loses_nothing_and_stays_level(private_postgres, kafka, app,
 
 
 @pytest.mark.parametrize("resource", Usage._fields)
-def test_steady_growth_fails_a_run_and_peaks_do_not(resource):
+def test_steady_growth_fails_a_run_and_peaks_and_dips_do_not(resource):
     level, slack = Usage(100, 30, 60, 10), getattr(SLACK, resource)
 
     def samples(extra):
@@ -34,3 +34,4 @@ def test_steady_growth_fails_a_run_and_peaks_do_not(resource):
     [found] = growth(samples(n * slack / 8 for n in range(20)))
     assert found.startswith(f"{resource} grew")
     assert growth(samples(n % 2 * n * slack for n in range(20))) == []
+    assert growth(samples(0 if n == 6 else 2 * slack for n in range(20))) == []

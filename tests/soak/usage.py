@@ -4,9 +4,10 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from statistics import median_high
 from typing import NamedTuple
 
-__all__ = ["SLACK", "Usage", "floors", "growth", "usage_of"]
+__all__ = ["SLACK", "Usage", "growth", "levels", "usage_of"]
 
 _LISTENING = "0A"
 
@@ -48,21 +49,21 @@ def usage_of(pid: int) -> Usage:
     )
 
 
-def floors(samples: Sequence[Usage]) -> tuple[Usage, Usage]:
-    """Return the lowest values of the second quarter of the samples, and those of the last.
+def levels(samples: Sequence[Usage]) -> tuple[Usage, Usage]:
+    """Return the median values of the first half of the samples, and the last quarter's lowest.
 
-    The first quarter loads modules and fills caches. A leak raises the lowest value, while garbage
-    and a client in short use only raise the others.
+    A leak raises the lowest value, while garbage and a client in short use only raise the others.
+    The lowest early value is no baseline: caches are still empty, or clients have not reconnected.
     """
     quarter = len(samples) // 4
     assert quarter, f"{len(samples)} samples are too few"
-    early, late = samples[quarter : 2 * quarter], samples[-quarter:]
-    return Usage(*map(min, zip(*early, strict=True))), Usage(*map(min, zip(*late, strict=True)))
+    early, late = zip(*samples[: 2 * quarter], strict=True), zip(*samples[-quarter:], strict=True)
+    return Usage(*map(median_high, early)), Usage(*map(min, late))
 
 
 def growth(samples: Sequence[Usage]) -> list[str]:
     """Describe each resource that has grown by more than `SLACK`."""
-    compared = zip(Usage._fields, *floors(samples), SLACK, strict=True)
+    compared = zip(Usage._fields, *levels(samples), SLACK, strict=True)
     return [
         f"{name} grew from {early:.0f} to {late:.0f}"
         for name, early, late, slack in compared
