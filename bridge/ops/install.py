@@ -96,7 +96,9 @@ def other_installation(config: Config, name: str, installer: Installer) -> str |
         table, what = "bridge_before", "the log, whose slot goes on retaining WAL"
     else:
         return None
-    if not any(one.endswith(table) for one in installer.objects()):
+    objects = installer.objects()
+    has_trigger = any(one.startswith("trigger ") for one in objects)  # on this journal's table
+    if not has_trigger or not any(one.endswith(table) for one in objects):
         return None
     return (
         f"bridge is also installed for {what}. Unless another journal uses that, stop the writers, "

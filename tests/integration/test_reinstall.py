@@ -1,15 +1,23 @@
 """A trigger counts from 1 after `uninstall` and `init`; a re-anchoring keeps the old numbers."""
 
 import json
+from contextlib import closing
 
 import pytest
 
+from tests.hostile.mysql import MYSQL_ACTOR_TS, MYSQL_BINLOG
 from tests.hostile.relays import Relay
+from tests.hostile.targets import ACTOR_TS_OUTBOX, ACTOR_TS_WAL
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
+from tests.integration.stage import Stage, rows
 from tests.waiting import wait_until
 
 _REANCHOR = ("cursors", "reanchor", "--yes")
+_EVENT_STORES = {
+    "postgresql": (ACTOR_TS_OUTBOX, ACTOR_TS_WAL),
+    "mariadb": (MYSQL_ACTOR_TS, MYSQL_BINLOG),
+}
 
 
 @pytest.fixture
@@ -110,7 +118,7 @@ def test_rows_without_a_time_or_an_event_id_need_a_decision(outbox):
 @pytest.mark.parametrize("uninstalls_first", [True, False])
 @pytest.mark.parametrize("timestamp", [None, "created_at"])
 def test_a_switch_between_trigger_and_log_publishes_each_event_once(
-    outbox, to_log, uninstalls_first, timestamp
+    outbox, product, to_log, uninstalls_first, timestamp
 ):
     def configure(log):
         outbox.configure_for(log=log, columns={"sent": False, "timestamp": timestamp})
@@ -120,12 +128,16 @@ def test_a_switch_between_trigger_and_log_publishes_each_event_once(
     outbox.add("a", "b")
     outbox.add("a")
     outbox.drain()
+    must_uninstall = to_log or product == "postgresql"  # a binary log's reader retains nothing
     if not uninstalls_first:
         configure(to_log)
-        ended = outbox.bridge.end_of_call("init")
-        assert "run `bridge uninstall` with the former configuration" in ended.out + ended.err
+        ended = outbox.bridge.end_of_run("init")
+        assert ended.code == 0
+        assert "insert them again" not in ended.err
+        assert ("`bridge uninstall` with the former configuration" in ended.out) == must_uninstall
         configure(not to_log)
-    outbox.bridge.call("uninstall")
+    if uninstalls_first or must_uninstall:
+        outbox.bridge.call("uninstall")
     configure(to_log)
     assert "also installed" not in outbox.bridge.call("init")
     outbox.add("a", "c")
@@ -136,6 +148,53 @@ def test_a_switch_between_trigger_and_log_publishes_each_event_once(
     outbox.drain()
     assert outbox.values() == outbox.written
     assert outbox.verified() == {"compared": 6}
+
+
+@pytest.mark.parametrize("product", ["mariadb"])
+def test_a_first_trigger_finds_the_rows_of_a_table_that_was_installed_for_the_log(outbox):
+    outbox.configure_for(log=True, columns={"sent": False})
+    outbox.bridge.call("init")
+    outbox.add("a", "b")
+    outbox.configure_for(log=False, columns={"sent": False})
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    assert outbox.values() == outbox.written
+
+
+@pytest.mark.parametrize("product", ["mariadb"])
+def test_the_trigger_of_another_table_is_neither_called_a_leftover_nor_taken_over(outbox):
+    outbox.sql("CREATE TABLE second LIKE outbox")
+    outbox.configure_for(log=False, columns={"sent": False})
+    outbox.bridge.call("init")
+    with_trigger = outbox.bridge.but_for("journals.orders.table", "second", "trigger")
+    with_log = with_trigger.but_for("journals.orders.ordering", "binlog", "log")
+    assert "also installed" not in with_log.call("init")
+    assert "has install outbox for table outbox" in with_trigger.end_of_call("init").err
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+@pytest.mark.parametrize("to_log", [True, False])
+def test_an_event_store_switches_by_the_same_steps(request, tmp_path, kafka, app, product, to_log):
+    url = url_of(request, product)
+    trigger, log = _EVENT_STORES[product]
+    before, after = (trigger, log) if to_log else (log, trigger)
+
+    def publish(stage, start):
+        with closing(stage.target.connect(url)) as connection:
+            stage.target.append(connection, rows("a", 2, start=start))
+        stage.bridge.run("relay", "--until-caught-up")
+
+    with before.writer(url):  # creates the tables
+        stage = Stage(tmp_path, url, kafka.bootstrap_servers, app, target=before)
+        publish(stage, 1)
+        stage.bridge.call("uninstall")
+        stage = Stage(tmp_path, url, kafka.bootstrap_servers, app, target=after)
+        stage.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "skip")
+        publish(stage, 3)
+        stage.judge()
+        assert len(stage.records()) == 4
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.errors import SetupError
 from bridge.journals.mysql.binlog.setup.checks import check_dump, check_retention
 from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
@@ -21,19 +20,17 @@ from bridge.journals.mysql.setup.lock_retry import execute
 from bridge.journals.mysql.setup.older_rows import count_deleted, list_older_rows
 from bridge.journals.mysql.setup.relay_user import check_privileges, check_temporary_tables, grant
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
-from bridge.journals.mysql.setup.trigger_check import Triggers
+from bridge.journals.mysql.setup.trigger_check import INSTALLED_TIME, Triggers
 from bridge.journals.mysql.setup.unnumbered_events import count_unlisted, record_keys
 from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.log.numbering import NUMBERING_KEY
 from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MysqlInstaller"]
 
-_INSTALLED_TIME = "installed_time"
 _UNLOCK = MysqlStep(load("install", "unlock"))
 
 
@@ -105,7 +102,8 @@ class MysqlInstaller(Installer):
 
     def objects(self) -> Sequence[str]:
         with self._connection() as (session, _):
-            return [name for (name,) in session.rows(load("catalog", "objects"))]
+            params = {"table": self._table.table, "uses_triggers": bool(self._table.triggers)}
+            return [name for (name,) in session.rows(load("catalog", "objects"), params)]
 
     def bypassed(self, limit: int) -> int:
         """Count rows without a copy whose time is later than any that existed at installation.
@@ -116,15 +114,15 @@ class MysqlInstaller(Installer):
             if self._table.is_unnumbered:
                 return count_unlisted(session, self._table, ddl.statements, limit)
             state = read_state(session, "", self._table.table)
-            if self._table.install is None or _INSTALLED_TIME not in state:
+            if self._table.install is None or INSTALLED_TIME not in state:
                 return 0
-            params = {"installed": int(state[_INSTALLED_TIME]), "limit": limit}
+            params = {"installed": int(state[INSTALLED_TIME]), "limit": limit}
             return int(session.value(ddl.statements.get("install", "bypassed"), params))
 
     def accept_bypassed(self) -> None:
         with self._connection() as (session, ddl):
             newest = session.value(ddl.statements.get("install", "newest_time"))
-            write_state(session, ("", self._table.table), {_INSTALLED_TIME: str(newest)})
+            write_state(session, ("", self._table.table), {INSTALLED_TIME: str(newest)})
 
     def deleted_from_backfill(self, after: int) -> int:
         if self._table.reader is None and self._start == "now":  # listed, but not to be published
@@ -164,16 +162,6 @@ class MysqlInstaller(Installer):
         refuse(check_primary(session))
         refuse(preconditions(session, table))
         refuse(check_dump(session, self._url, table) if table.reader else ())
-        # A first trigger would take the log's installation for its own, and list no existing row.
-        is_first = table.install and engine_of(session, table.read_table) is None
-        has_state = engine_of(session, STATE_TABLE) is not None
-        if is_first and has_state and NUMBERING_KEY in read_state(session, *self._relay):
-            raise SetupError(
-                f"journal {self._relay[1]} is installed for the binary log",
-                "stop the writers, run `bridge uninstall` with the former configuration, and then "
-                "`bridge init` again",
-                code="install-conflict",
-            )
         # Only a warning: the relay may be another user, who is granted its privileges by hand.
         if not relay_role:
             warn_of_risks(check_temporary_tables(session, table, backfills=False))
@@ -190,9 +178,9 @@ class MysqlInstaller(Installer):
         what = {"layout": table.layout_name, "install": table.install, "table": table.table}
         values = {"install": json.dumps(what), "system": new_token()}
         known = read_state(session, "", table.table)
-        if table.install is not None and _INSTALLED_TIME not in known:  # it reads the whole table
+        if table.install is not None and INSTALLED_TIME not in known:  # it reads the whole table
             newest = session.value(ddl.statements.get("install", "newest_time"))
-            values[_INSTALLED_TIME] = str(newest)
+            values[INSTALLED_TIME] = str(newest)
         write_state(session, ("", table.table), values, once=True)
         Triggers(session, table).record()
         list_older_rows(session, self._url, table, ddl.statements)

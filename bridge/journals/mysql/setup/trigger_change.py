@@ -24,7 +24,7 @@ def require_own_triggers(triggers: Triggers, table: MysqlTable) -> None:
     On a journal that was installed, it is bridge's own: it followed its table through a rename.
     """
     for name, found in triggers.installed.items():
-        if found.table != table.triggers[name] and "install" not in triggers.state:
+        if found.table != table.triggers[name] and not triggers.were_installed:
             raise SetupError(
                 f"the database has install outbox for table {found.table}",
                 "uninstall that first; a database has room for one such journal",
@@ -52,7 +52,10 @@ class TriggerChange:
         self._is_locked = earlier is not None
         self._triggers = triggers = Triggers(session, table)
         require_own_triggers(triggers, table)
-        was_installed = "install" in triggers.state
+        # An event store may have cursors among its own ids, which a first trigger must invalidate.
+        was_installed = triggers.were_installed or (
+            "install" in triggers.state and not table.is_unnumbered
+        )
         cause = earlier.cause if earlier else None
         self.cause: str | None = cause or (triggers.interruption() if was_installed else None)
         # The probe cannot be called under LOCK TABLES.

@@ -22,7 +22,10 @@ from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER
 from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 
-__all__ = ["Triggers", "has_uncopied"]
+__all__ = ["INSTALLED_TIME", "Triggers", "has_uncopied"]
+
+INSTALLED_TIME = "installed_time"
+"""State key: the time of the table's newest row when it first got triggers."""
 
 _UPGRADE = "run `bridge init`; writers and relays can keep running"
 _NEW_COLUMN = re.compile(r"NEW\.`((?:[^`]|``)+)`")
@@ -59,6 +62,11 @@ class Triggers:
         }
         has_state = engine_of(session, STATE_TABLE) is not None
         self.state: Mapping[str, str] = read_state(session, "", table.table) if has_state else {}
+
+    @property
+    def were_installed(self) -> bool:
+        """Whether `init` has given the table triggers; every ordering writes the key "install"."""
+        return INSTALLED_TIME in self.state
 
     @property
     def are_current(self) -> bool:

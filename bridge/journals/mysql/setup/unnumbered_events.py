@@ -134,7 +134,7 @@ def copying(
     Raises:
         SetupError: the rows cannot be copied quickly, or in their order.
     """
-    is_new = "install" not in triggers.state and not triggers.installed
+    is_new = not triggers.were_installed and not triggers.installed
     own_tables = [OUTBOX, *([KEYS_TABLE] if table.has_keys else [])]
     found = [sql.get("install", "empty_table", table=name) for name in own_tables if is_new]
     if is_new:

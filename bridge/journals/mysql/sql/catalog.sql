@@ -53,6 +53,7 @@ WHERE table_schema = DATABASE() AND LEFT(table_name, 7) = 'bridge_'
 UNION ALL
 SELECT CONCAT('trigger ', trigger_name) FROM information_schema.triggers
 WHERE trigger_schema = DATABASE() AND LEFT(trigger_name, 7) = 'bridge_'
+  AND (%(uses_triggers)s OR event_object_table = %(table)s)
 UNION ALL
 SELECT CONCAT('procedure ', routine_name) FROM information_schema.routines
 WHERE routine_schema = DATABASE() AND routine_name = 'bridge_probe'
