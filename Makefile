@@ -118,7 +118,7 @@ NEWEST_PYTHON := 3.14
 test-newest-python: $(VENV)/.ready
 	python=$$($(BIN)/python -c 'from tests.services.conda import CondaPackage; \
 	  print(CondaPackage("python", "$(NEWEST_PYTHON)").program("python"))') \
-	  && PIP_COMPILE=false $(MAKE) --no-print-directory test-fast \
+	  && PIP_COMPILE=false $(MAKE) --no-print-directory test-fast WORKERS=$(WORKERS) \
 	  PYTHON="$$python" VENV=$(VENV)/python$(NEWEST_PYTHON)
 
 # Those tests, and one case on real servers for each guarantee and each task of the manual.

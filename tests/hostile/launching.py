@@ -5,6 +5,7 @@ Importing takes a second, most test commands take much less, and there are hundr
 processes.
 """
 
+import gc
 import multiprocessing
 import os
 import subprocess
@@ -21,11 +22,17 @@ __all__ = ["Process", "launch"]
 _ROOT = Path(__file__).parents[2]
 _LOADED = [
     __name__,
+    "bridge.journals.mysql.binlog.factory",
+    "bridge.journals.mysql.polling.factory",
     "bridge.journals.mysql.polling.journal",
+    "bridge.journals.postgres.polling.factory",
     "bridge.journals.postgres.polling.gaps",
     "bridge.journals.postgres.polling.journal",
     "bridge.journals.postgres.polling.outbox",
+    "bridge.journals.postgres.wal.factory",
+    "bridge.kafka.produce.bulk.publisher",
     "bridge.relay.factory",
+    "sqlalchemy.dialects.mysql",
 ]
 
 
@@ -94,6 +101,7 @@ class _Forked:
 def _become_bridge(
     arguments: Sequence[str], environment: Mapping[str, str], out: Path, err: Path
 ) -> None:
+    gc.freeze()  # a collection would copy every page that is shared with the parent
     os.chdir(_ROOT)
     os.environ.clear()
     os.environ.update(environment)
