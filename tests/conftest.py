@@ -80,6 +80,10 @@ _DEAR_SERVERS = ("apicurio", "cassandra", "fragile_kafka")
 _CLUSTER_TESTS = ("tests/chaos/", "tests/failover/", "tests/integration/test_cassandra_cluster.py")
 _WITH_OWN_BROKERS = ("tests/chaos/", "tests/integration/test_missing_markers.py")
 
+_THREADS_IN_USE = pytest.StashKey[int]()
+_SPARE_THREADS = 50
+"""Those of about a dozen Kafka clients; a complete collection is too slow for every test."""
+
 
 def pytest_configure(config: pytest.Config) -> None:
     """Share one Kafka broker between xdist workers.
@@ -117,13 +121,24 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Function) -> Generator[None, object, object]:
-    """Destroy the clients of a test's own brokers: they would retry at the cost of a core."""
+    """Destroy the Kafka clients that tests have dropped, which garbage cycles keep alive.
+
+    They would load the shared broker, or retry a test's own at the cost of a core.
+    """
     result = yield
-    if "private_kafka" in item.fixturenames or item.nodeid.startswith(_WITH_OWN_BROKERS):
+    if "kafka" in item.fixturenames:
+        gc.collect()
+    own_brokers = "private_kafka" in item.fixturenames or item.nodeid.startswith(_WITH_OWN_BROKERS)
+    if own_brokers or _threads() > item.config.stash.get(_THREADS_IN_USE, 0) + _SPARE_THREADS:
         gc.unfreeze()  # a relay in this process may have frozen them
         gc.collect()
         gc.freeze()
+        item.config.stash[_THREADS_IN_USE] = _threads()
     return result
+
+
+def _threads() -> int:
+    return len(os.listdir("/proc/self/task"))
 
 
 @pytest.hookimpl(wrapper=True)
