@@ -4,6 +4,7 @@ import gc
 import logging
 import os
 import signal
+import sys
 import uuid
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, closing
@@ -138,7 +139,8 @@ def pytest_runtest_protocol(item: pytest.Function) -> Generator[None, object, ob
 
 
 def _threads() -> int:
-    return len(os.listdir("/proc/self/task"))
+    """Count the threads, including those of C libraries; 0 on systems other than Linux."""
+    return len(os.listdir("/proc/self/task")) if sys.platform == "linux" else 0
 
 
 @pytest.hookimpl(wrapper=True)
