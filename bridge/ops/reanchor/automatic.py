@@ -94,9 +94,8 @@ class _UnattendedReanchorer(Reanchorer):
 
     def require_decided(self) -> None:
         super().require_decided()
-        if (
-            self._comparison.trigger.renumbering is not None
-        ):  # it would count lost events as deleted
+        # A renumbering would count lost events as deleted.
+        if self._comparison.trigger.renumbering is not None:
             raise OperatorError(
                 "no relay of this app has read the database's outbox, so the trigger was installed "
                 "again, or the backup predates the first start",
