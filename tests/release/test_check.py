@@ -92,7 +92,7 @@ def test_each_test_file_and_each_seed_is_in_one_part():
 @pytest.mark.slow
 def test_each_test_of_the_long_files_is_in_one_part():
     def collected(arguments):
-        command = [sys.executable, "-m", "pytest", "--collect-only", "-q", *arguments]
+        command = [sys.executable, "-m", "pytest", "--collect-only", "--verbosity=-1", *arguments]
         printed = subprocess.check_output(command, cwd=ROOT, text=True)
         return [line for line in printed.splitlines() if "::" in line]
 
