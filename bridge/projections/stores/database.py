@@ -187,7 +187,7 @@ class ReadModelDatabase:
     async def locking(self, doing: str, lock_wait_s: int) -> AsyncIterator[AsyncConnection]:
         """Open a READ COMMITTED transaction that limits its lock waits and its idle time."""
         with translate_errors(doing):
-            async with self._begun(lock_wait_s) as (connection, guard):
+            async with self.dialect.queue(), self._begun(lock_wait_s) as (connection, guard):
                 async with self.own_session(connection):
                     yield connection
                 await guard.commit()
@@ -233,8 +233,7 @@ class ReadModelDatabase:
         while True:
             # A row that was changed while this waited for it is seen only by a new snapshot.
             with suppress(ConflictError, TurnNotTakenError), translate_errors(doing):
-                queue = nullcontext() if turn is None else self.dialect.queue()
-                async with queue, AsyncExitStack() as starting:
+                async with self.dialect.queue(), AsyncExitStack() as starting:
                     connection, guard = await start(starting)
                     transaction = starting.pop_all()
                 break

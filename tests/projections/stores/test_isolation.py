@@ -14,6 +14,7 @@ from bridge.errors import ConfigError, UnavailableError
 from bridge.projections import MemoryStore, Projection, SqlStore
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.base import ConflictError, opened
+from bridge.projections.stores.control import PartitionStart
 from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import ALL, TOPIC, new_applier, new_record
 from tests.projections.stores.databases import (
@@ -190,6 +191,34 @@ def test_turns_are_given_in_the_order_of_asking(url):
 
     asyncio.run(work())
     assert order == ["c", "b", "a"]
+
+
+@pytest.mark.parametrize("url", ["sqlite"], indirect=True)
+@pytest.mark.parametrize("writer", ["reset", "claim", "parallel batch"])
+def test_a_busy_worker_starves_no_other_writer_of_a_sqlite_file(url, writer):
+    other = SqlStore(url)
+    offsets = text("SELECT * FROM bridge_projection_offsets WHERE partition > 0")
+
+    async def write(batch):
+        if writer == "reset":
+            async with other.control.reset("sums", {}, {(TOPIC, 1): PartitionStart("id", 0)}):
+                pass
+        elif writer == "claim":
+            await _claim(other, 2)
+        else:
+            await _read(batch, in_turn=False)
+
+    async def work():
+        async with _workers(SqlStore(url), other) as (busy, second):
+            async with busy() as tx:
+                before = (await tx.execute(offsets)).all()
+                writing = asyncio.create_task(write(second))
+                await _until_waiting(url)
+            async with busy() as tx:
+                assert (await tx.execute(offsets)).all() != before
+            await writing
+
+    asyncio.run(work())
 
 
 @pytest.mark.parametrize("url", ["sqlite"], indirect=True)

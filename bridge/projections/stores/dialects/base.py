@@ -93,7 +93,7 @@ class StoreDialect(ABC):
         return int.from_bytes(digest[:7])
 
     def queue(self) -> AbstractAsyncContextManager[None]:
-        """Enclose the taking of a turn, if the database does not serve its waiters in order."""
+        """Enclose a transaction's first write, if the database does not serve waiters in order."""
         return nullcontext()
 
     async def end_abandoned(self, connection: AsyncConnection) -> None:  # noqa: B027
