@@ -95,10 +95,7 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
     if not session.is_mariadb:
         return end_of_visible(session)
     status = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
-    file, offset = (
-        status["binlog_snapshot_file"],
-        int(status["binlog_snapshot_position"]),
-    )
+    file, offset = status["binlog_snapshot_file"], int(status["binlog_snapshot_position"])
     gtids = session.value(load("binlog", "gtids_at"), {"file": file, "offset": offset})
     if gtids is None:
         raise SetupError(

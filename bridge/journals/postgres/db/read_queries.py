@@ -194,12 +194,7 @@ class ReadQueries:
 
     def times_go_back(self) -> Query:
         """Select whether event times decrease within any entity of the backfill."""
-        text = compose(
-            _FILE,
-            "times_go_back",
-            table=self._journal,
-            is_backfill=self.is_backfill,
-        )
+        text = compose(_FILE, "times_go_back", table=self._journal, is_backfill=self.is_backfill)
         return Query(text, {})
 
     def recent(self, position: WindowPosition, limit: int) -> list[Query]:

@@ -90,10 +90,7 @@ def _concurrently(
     conn: Connection, table: JournalTable, step: InstallStep, retry: LockRetry
 ) -> None:
     """Wait for the whole limit, because this wait blocks no writer; the build has no limit."""
-    limits = {
-        "lock_timeout": f"{max(1, round(retry.limit_s * 1000))}ms",
-        "statement_timeout": "0",
-    }
+    limits = {"lock_timeout": f"{max(1, round(retry.limit_s * 1000))}ms", "statement_timeout": "0"}
     try:
         with _session_settings(conn, limits):
             for statement in step.statements:

@@ -77,10 +77,7 @@ class SqlitePageReader:
         params = {**params, "limit": self._limits.max_rows + 1}
         statement = self._sql("read", name, selected=self._sql("read", "columns"), **values)
         # SQLite refuses a large value before loading it, so that this block is left early.
-        with (
-            small_values_only(self._conn),
-            closing(self._conn.execute(statement, params)) as found,
-        ):
+        with small_values_only(self._conn), closing(self._conn.execute(statement, params)) as found:
             return self._take(found, make, None)
         keys_only = self._sql("read", "columns_withheld")
         statement = self._sql("read", name, selected=keys_only, **values)

@@ -115,10 +115,7 @@ def check_server(conn: Connection) -> Iterator[Finding]:
     settings = conn.execute(load("trials")["wal_settings"].encode())
     [(level, keep, free, idle_limit, slots, senders)] = settings
     if level != "logical":
-        yield error(
-            f"the server has wal_level={level}, ordering wal needs logical",
-            LOGICAL_HINT,
-        )
+        yield error(f"the server has wal_level={level}, ordering wal needs logical", LOGICAL_HINT)
     yield from check_replication(conn, conn.info.user)
     if slots < _NEEDED:
         yield error(
