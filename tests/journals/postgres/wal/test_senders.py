@@ -9,7 +9,9 @@ from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.wal.retention import senders
 from bridge.journals.postgres.wal.retention.senders import FlushLimit
+from bridge.journals.postgres.wal.stream import connection
 from bridge.journals.postgres.wal.stream.connection import WalStream
+from bridge.journals.postgres.wal.stream.decoding import Decoder
 from tests.contracts.journal_subject import keys
 from tests.journals.postgres.wal.test_journal import TABLE, Shop, caught_up
 from tests.waiting import wait_until
@@ -162,3 +164,22 @@ def test_the_servers_own_time_out_ends_a_frozen_reader(database_url):
         shop.fill("p", 2, 2)
         reading.restart()
         assert keys(reading.poll()) == [("p", 2)]
+
+
+def test_a_reader_that_seeks_through_a_transaction_replies_unasked(database_url, monkeypatch):
+    """Otherwise `wal_sender_timeout` ends a slow seek, at each attempt."""
+    steps = []
+
+    def recorded(step, method):
+        return lambda *arguments, **options: steps.append(step) or method(*arguments, **options)
+
+    with closing(Shop(database_url, TABLE)) as shop:
+        reading = caught_up(shop)
+        shop.fill("p", 2, 100)
+        assert len(reading.poll()) == 99
+        monkeypatch.setattr(connection, "_REPLY_S", -1)  # a reply is always due
+        monkeypatch.setattr(WalStream, "_send", recorded("reply", WalStream._send))
+        monkeypatch.setattr(Decoder, "decode", recorded("row", Decoder.decode))
+        reading.restart()
+    assert steps.count("row") == 100
+    assert "row row" not in " ".join(steps)

@@ -222,6 +222,7 @@ class WalReader:
             if message is None:
                 stream.request_reply(self._end[0])
                 continue
+            stream.reply(self._end[0])  # the server's request may wait behind megabytes of rows
             self._take(stream, message)
             return message
 

@@ -89,6 +89,7 @@ class SchemaNames:
         with closing(self._open(begin)) as stream:
             reached = commit = 0
             while reached < end:
+                stream.reply(reached)
                 match stream.next(_SILENCE_S):
                     case RelationMessage(described, _, schema) if described == oid:
                         return _Description(commit, schema)
