@@ -10,6 +10,7 @@ from bridge.errors import SetupError, UnavailableError
 __all__ = [
     "CONNECT_TIMEOUT_S",
     "RESPONSE_TIMEOUT_S",
+    "DeadlockError",
     "Refusal",
     "mark_reached",
     "network_error",
@@ -73,6 +74,10 @@ _CAUSES: Final = {
 """Outages of a server that is up, by its message."""
 
 _reached: set[str] = set()
+
+
+class DeadlockError(UnavailableError):
+    """The server has rolled back this side of a deadlock, so that the other side can go on."""
 
 
 def mark_reached(server: str) -> None:

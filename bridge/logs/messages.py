@@ -46,6 +46,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "attached": "Connected to the journal; reading continues after this position.",
     "database_switched_over": "The shard continues on a new primary that has lost nothing.",
     "reads_confirmed_by_commits": "No usable WAL functions: a commit confirms each read.",
+    "deadlock_retried": "A query gave way in a deadlock, as with `ALTER TABLE`, and is repeated.",
     "failed": "A step of the shard has failed.",
     "recovered": "The shard works again.",
     "shard_failed": "The shard has stopped because of an error.",

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
+from bridge.drivers.failures import DeadlockError
 from bridge.errors import BridgeError, UnavailableError
 from bridge.logs import get_logger
 
@@ -75,6 +76,8 @@ class PeriodicCheck(Generic[T]):
             self._began_s = self._clock_s()
             try:
                 self._result = CheckOutcome(self._measure())
+            except DeadlockError:  # no outage, so the last result stands
+                self._close()
             except Exception as error:  # noqa: BLE001 - monitoring must not end the process
                 self._result = CheckOutcome(
                     error=failure_of(self._subject, error, self._result.error)

@@ -3,7 +3,10 @@
 Each journal goes through all operations of its database in turn, as it does over the years.
 """
 
+from contextlib import suppress
+
 import pytest
+from sqlalchemy.exc import OperationalError
 
 from tests.integration.standby import primary_server
 from tests.maintenance import operations as do
@@ -103,3 +106,26 @@ def test_routine_work_is_quiet(tmp_path, database, kafka, app, product, journal,
             OPERATIONS[product][name](site, server)
             site.wait_for_traffic()
             site.require_no_alarm()
+
+
+# The relay's query locks these tables in the opposite order. It looks for a deadlock only once, a
+# second into its wait, so an attempt that comes later has to time out.
+_CROSS_LOCKS = """DO $$ BEGIN
+  SET LOCAL deadlock_timeout = '1min';
+  SET LOCAL lock_timeout = '3s';
+  LOCK TABLE bridge_public_journal.bridge_purged;
+  PERFORM pg_sleep(0.5);
+  LOCK TABLE bridge_public_journal.bridge_outbox;
+END $$"""
+
+
+def test_a_deadlock_with_an_administrator_is_quiet(tmp_path, database_url, kafka, app):
+    site = Site(tmp_path, database_url, kafka.bootstrap_servers, app, log=False)
+
+    def relay_has_given_way():
+        with suppress(OperationalError):
+            site.administer(_CROSS_LOCKS)
+        return any("deadlock detected" in line.get("error", "") for line in site.relay.lines())
+
+    with site.stays_quiet(tolerated=["kafka-unavailable"]):
+        site.relay.wait(relay_has_given_way, "a query of the relay is rolled back")

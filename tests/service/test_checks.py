@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.config import Config
+from bridge.drivers.failures import DeadlockError
 from bridge.errors import UnavailableError
 from bridge.projections import MemoryStore, Projection
 from bridge.service import journal_checks
@@ -61,6 +62,9 @@ def test_a_check_survives_failures_and_fails_for_a_silent_server():
         replies.put("fine")
         wait_until(lambda: check.result.value == "fine")
         assert len(closed) == 2
+        replies.put(DeadlockError("rolled back"))
+        wait_until(lambda: len(closed) == 3)
+        assert (check.result.value, code()) == ("fine", None)
         wait_until(overdue)
         assert check.result.value is None
         for _ in range(1000):

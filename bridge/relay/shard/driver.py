@@ -29,6 +29,7 @@ from bridge.core.relay.effects import (
     WaitUntil,
 )
 from bridge.core.relay.machine import Phase, RelayMachine
+from bridge.drivers.failures import DeadlockError
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.journals.shared.restores.witness import NO_TIMELINE
@@ -250,6 +251,9 @@ class RelayDriver:
         if isinstance(error, ReceiptsDelayedError):
             self._log.info("receipts_delayed", error=error.what)
             self.report = replace(self.report, proven=False)  # for the alert, if it lasts
+        elif isinstance(error, DeadlockError):
+            self._log.info("deadlock_retried", error=error.what)
+            self.report = replace(self.report, proven=False)
         elif failure.throttled and failure.verdict in (Verdict.NEW_PRODUCER, Verdict.FENCED):
             self._log.info("throttled", error=error.what, hint="smaller transactions follow")
             self.report = replace(self.report, proven=False)

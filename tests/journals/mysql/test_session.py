@@ -1,11 +1,15 @@
 """Connection URLs and the handling of server errors."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
+from bridge.drivers.failures import DeadlockError
 from bridge.errors import ConfigError, SetupError, UnavailableError
 from bridge.journals.mysql.db.session import LockWaitError, connect
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
+from tests.waiting import wait_until
 
 
 def _refused(url: str) -> str:
@@ -44,3 +48,23 @@ def test_a_lock_timeout_leaves_the_session_usable(mysql_url: str) -> None:
                 other.rows("UPDATE numbers SET n = 3")
         other.rows("UPDATE numbers SET n = 4")
         assert one.value("SELECT n FROM numbers") == 4
+
+
+def test_a_deadlock_with_a_schema_change_is_told_from_an_outage(mysql_url: str) -> None:
+    waits = (
+        "SELECT 1 FROM information_schema.processlist"
+        " WHERE id = %(id)s AND state = 'Waiting for table metadata lock'"
+    )
+    with (
+        connect(mysql_url, "altering") as admin,
+        ThreadPoolExecutor(1) as pool,
+        connect(mysql_url, "reading") as reader,
+    ):
+        admin.rows("CREATE TABLE numbers (n INT PRIMARY KEY)")
+        with reader.transaction():
+            reader.rows("SELECT n FROM numbers")
+            altered = pool.submit(admin.rows, "ALTER TABLE numbers ADD note TEXT")
+            wait_until(lambda: reader.rows(waits, {"id": admin.id}), 60, "ALTER TABLE waits")
+            with pytest.raises(DeadlockError):
+                reader.rows("SELECT n FROM numbers FOR UPDATE")
+        altered.result()

@@ -16,6 +16,7 @@ from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, GapsPosition, Position
 from bridge.core.model.rows import JournalRow
+from bridge.drivers.failures import DeadlockError
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns, engine_of
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
@@ -177,7 +178,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
 
     def _delete(self, statement: str, params: Mapping[str, object]) -> int | None:
         self._connected().rows(load(_FILE, "no_lock_wait"))
-        with suppress(LockWaitError):
+        with suppress(LockWaitError, DeadlockError):
             return self._connected().changed(statement, params)
         return None
 

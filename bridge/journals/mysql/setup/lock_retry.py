@@ -9,6 +9,7 @@ the lock: briefly, with random pauses between attempts, up to a limit.
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from bridge.drivers.failures import DeadlockError
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.open_transactions import blockers
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession
@@ -84,7 +85,7 @@ def _limited(session: MysqlSession, limit: str, seconds: str) -> Iterator[None]:
 def _done(session: MysqlSession, text: str) -> bool:
     try:
         session.rows(text)
-    except LockWaitError:
+    except (LockWaitError, DeadlockError):
         return False
     return True
 
