@@ -75,3 +75,10 @@ def test_a_sample_has_each_value_of_each_parameter_and_the_other_cases_are_slow(
     (tmp_path / "test_sample.py").write_text(_CROSS_PRODUCT)
     assert set(_outcomes(tmp_path, "not slow")) == {"pair[a-1]", "pair[b-2]", "pair[a-3]"}
     assert len(_outcomes(tmp_path, "slow")) == 6
+
+
+def test_a_case_that_is_named_as_slow_leaves_the_sample(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n  slow\n  sampled\n")
+    marked = _CROSS_PRODUCT.replace("def test_", '@pytest.mark.slow_cases("b-2")\ndef test_')
+    (tmp_path / "test_sample.py").write_text(marked)
+    assert set(_outcomes(tmp_path, "not slow")) == {"pair[a-1]", "pair[a-3]"}

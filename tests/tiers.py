@@ -98,6 +98,10 @@ def _is_tiered(item: pytest.Item) -> bool:
     return not (item.get_closest_marker("slow") or item.nodeid.startswith(_UNTIERED_FOLDERS))
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "slow_cases(*ids): the cases with these ids are `slow`")
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """Add the markers before `-m` selects by them."""
@@ -111,6 +115,9 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
             sampled[item.parent, item.originalname].append(item)
     for cases in sampled.values():
         _sample(cases)
+    for item in items:  # after the sampling, which would choose others in their place
+        if any(item.callspec.id in mark.args for mark in item.iter_markers("slow_cases")):
+            item.add_marker("slow")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -143,6 +143,7 @@ def bridge(migrated, kafka, app, tmp_path):
     ["psycopg", "sqlite", "mariadb"],
     indirect=True,
 )
+@pytest.mark.slow_cases("psycopg")
 def test_after_flush_and_load_the_relay_stops_and_a_reanchor_doubles_nothing(bridge, tmp_path):
     _append(*_ENTITIES)
     bridge.run("relay", "--until-caught-up")

@@ -41,6 +41,7 @@ def _is_marked(url):
 
 
 @_on("psycopg", "sqlite", "mariadb")
+@pytest.mark.slow_cases("sqlite", "mariadb")
 def test_reanchor_refuses_a_flushed_journal_until_a_dump_is_loaded(bridge, migrated, tmp_path):
     _append("anna")
     older = _dump(tmp_path / "older.json")

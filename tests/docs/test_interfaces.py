@@ -129,17 +129,17 @@ _DRIVERS = {"postgresql": "postgresql+psycopg", "mysql": "mysql+pymysql", "sqlit
 
 
 @pytest.fixture
-def check_tables(tmp_path, capsys):
+def check_tables(tmp_path, app, capsys):
     """Return a function that runs `bridge init` and compares its tables with the page."""
 
-    def check(url, journal):
+    def check(url, journal, servers="localhost:9092"):
         parsed = make_url(url)
         driver = _DRIVERS[parsed.get_backend_name().replace("mariadb", "mysql")]
         engine = create_engine(parsed.set(drivername=driver))
         try:
             with engine.begin() as connection:
                 connection.exec_driver_sql(_EXISTING_TABLE)
-            shop = Shop(tmp_path, "shop", url, "localhost:9092", capsys)
+            shop = Shop(tmp_path, app, url, servers, capsys)
             shop.configure(journal)
             ended = shop.bridge("init")
             assert ended.code == 0, str(ended)
@@ -162,13 +162,13 @@ _LAYOUTS = [{"layout": "bridge"}, {"layout": "actor-ts"}]
 
 
 @pytest.mark.parametrize("journal", [*_LAYOUTS, {"ordering": "counter"}, {"ordering": "wal"}])
-def test_the_tables_on_postgresql_are_documented(check_tables, database_url, journal):
-    check_tables(database_url, journal)
+def test_the_tables_on_postgresql_are_documented(check_tables, database_url, kafka, journal):
+    check_tables(database_url, journal, kafka.bootstrap_servers)
 
 
 @pytest.mark.parametrize("journal", [*_LAYOUTS, {"ordering": "binlog"}])
-def test_the_tables_on_mariadb_are_documented(check_tables, logged_url, journal):
-    check_tables(logged_url, journal)
+def test_the_tables_on_mariadb_are_documented(check_tables, logged_url, kafka, journal):
+    check_tables(logged_url, journal, kafka.bootstrap_servers)
 
 
 @pytest.mark.parametrize("journal", _LAYOUTS)

@@ -30,7 +30,7 @@ _LIMIT_S = 180
     ("store", "kind", "kills"),
     [
         ("sqlalchemy", "psycopg", 1),
-        ("django", "mariadb", 1),
+        pytest.param("django", "mariadb", 1, marks=pytest.mark.slow),
         *(
             pytest.param(store, kind, 6, marks=pytest.mark.slow)
             for store in ("sqlalchemy", "django")

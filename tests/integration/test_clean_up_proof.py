@@ -107,6 +107,7 @@ def test_a_row_that_an_earlier_filter_left_out_stays_until_it_is_published(outbo
 
 @either_way
 @pytest.mark.sampled
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_the_same_events_row_for_a_second_topic_is_published_or_stays(outbox, log):
     other = f"{outbox.topic}.audit"
     outbox.sql("ALTER TABLE outbox ADD event varchar(9)")
@@ -169,6 +170,7 @@ def test_a_reanchor_takes_a_parked_event_neither_for_a_repeat_nor_for_published(
 
 @pytest.mark.sampled
 @either_way
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_a_journal_that_began_now_cleans_up_later_and_keeps_its_older_rows(outbox, log):
     outbox.add("old")
     outbox.configure_for(log=log, start="now")
@@ -190,6 +192,7 @@ def test_a_journal_that_began_now_cleans_up_later_and_keeps_its_older_rows(outbo
 
 @pytest.mark.sampled
 @either_way
+@pytest.mark.slow_cases("postgresql-log")
 def test_a_journal_that_began_now_gets_its_deleted_topic_back(outbox, log):
     outbox.add("old")
     outbox.configure_for(log=log, start="now", delete_after_ms=0)

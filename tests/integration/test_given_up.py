@@ -58,6 +58,7 @@ def _insert_marked(outbox, n):
         pytest.param("postgresql", False, marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.slow_cases("postgresql-True")
 def test_marked_rows_of_a_lost_log_are_published_or_counted(request, outbox, product, has_age):
     _insert_marked(outbox, 0)  # the poller's
     columns = {} if has_age else {"id": None, "event_id": "id", "timestamp": None}

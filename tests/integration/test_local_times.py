@@ -137,6 +137,7 @@ def test_a_parked_row_of_the_backfill_keeps_a_time_that_has_a_zone(outbox):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
+@pytest.mark.slow_cases("postgresql-log")
 def test_after_the_hint_parked_events_are_published_and_none_is_duplicated(outbox, log):
     limit = {"message.timestamp.after.max.ms": str(_HOUR_MS), "retention.ms": "-1"}
     admin = AdminClient({"bootstrap.servers": outbox.servers})

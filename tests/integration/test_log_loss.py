@@ -241,6 +241,7 @@ def test_uninstall_waits_for_the_events_that_only_the_binary_log_has(outbox):
     assert "unpublished" not in outbox.bridge.call("uninstall")
 
 
+@pytest.mark.slow_cases("mariadb")
 def test_a_row_with_an_id_from_before_the_start_is_old(outbox):
     outbox.sql(f"ALTER TABLE outbox ADD COLUMN n {'bigserial' if outbox.is_postgres else 'serial'}")
     insert = """INSERT INTO outbox (id, aggregatetype, aggregateid, type, payload)

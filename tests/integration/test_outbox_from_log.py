@@ -135,6 +135,7 @@ def test_an_event_that_is_too_large_to_fetch_stops_the_relay_and_is_not_lost(out
     assert outbox.values() == {"a": [1, "x" * 5_000]}
 
 
+@pytest.mark.slow_cases("wal")
 def test_an_oversized_row_parks_only_its_entity_and_is_replayed_from_the_table(outbox):
     large = "é" * 5_000
     outbox.write("backfill", large)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.timeout(600)
 
 _FIRST = int(os.environ.get("FIRST") or 0)
 _WALKS = int(os.environ.get("WALKS") or 0)
-_SEEDS = range(_FIRST, _FIRST + _WALKS) if _WALKS else [1, 2, *slow(0, 3)]
+_SEEDS = range(_FIRST, _FIRST + _WALKS) if _WALKS else [2, *slow(0, 1, 3)]
 _STEPS = 10
 
 

@@ -110,6 +110,7 @@ def test_uninstall_refuses_without_brokers_if_the_database_shows_a_waiting_row(o
 @pytest.mark.sampled
 @pytest.mark.parametrize("product", ["postgresql", "mariadb"])
 @pytest.mark.parametrize("log", [True, False])
+@pytest.mark.slow_cases("False-mariadb")
 def test_clearing_the_mark_resends_nothing(outbox, log):
     admin = AdminClient({"bootstrap.servers": outbox.servers})
     admin.create_topics([NewTopic(outbox.topic, 4)])[outbox.topic].result(30)

@@ -64,7 +64,7 @@ def test_running_workers_send_no_mail_twice(site: Site) -> None:
     ("kind", "are_deleted"),
     [
         ("psycopg", True),
-        ("mariadb", False),
+        pytest.param("mariadb", False, marks=pytest.mark.slow),
         pytest.param("memory", False, marks=pytest.mark.slow),
     ],
 )

@@ -237,6 +237,7 @@ def test_a_worker_that_dies_in_sqlites_queue_is_passed(url, monkeypatch):
 
 
 @pytest.mark.parametrize("level", _LEVELS[:2])
+@pytest.mark.sampled
 def test_a_frozen_worker_loses_the_turn_and_its_batch(url, level, monkeypatch):
     monkeypatch.setattr(f"{_TURNS}._REPORT_S", 0)
 
