@@ -22,8 +22,9 @@ def _collected_by_ci(files):
     assert selection, "no target of .ci/run selects tests by their markers"
     ignored = tuple(f"{folder}/" for folder in re.findall(r"--ignore (\S+)", makefile))
     paths = sorted(file for file in files if not file.startswith(ignored))
+    options = ("--collect-only", "--verbosity=-1", "-m", selection)
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", selection, *paths],
+        [sys.executable, "-m", "pytest", *options, *paths],
         cwd=_ROOT,
         capture_output=True,
         text=True,
