@@ -111,7 +111,8 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
         dear = (name for name in _DEAR_SERVERS if name in item.fixturenames)
         group = next(dear, "clusters" if file.startswith(_CLUSTER_TESTS) else file)
         is_mutation = file.startswith("tests/simulation/") and item.get_closest_marker("extended")
-        if not is_mutation:  # these share nothing, and together keep a core busy for minutes
+        is_hint = file == "tests/hints/test_hints.py" and item.get_closest_marker("slow")
+        if not (is_mutation or is_hint):  # these would keep one worker busy long after the others
             item.add_marker(pytest.mark.xdist_group(group))
 
 
