@@ -6,7 +6,7 @@ from functools import cache
 from typing import Any, Final
 
 from bridge.drivers import failures
-from bridge.drivers.failures import Refusal, network_error, refused
+from bridge.drivers.failures import DeadlockError, Refusal, network_error, refused
 from bridge.errors import BridgeError, ConfigError
 
 __all__ = ["connect", "connection_error"]
@@ -20,6 +20,7 @@ _REFUSALS: Final[Mapping[Refusal, frozenset[int]]] = {
     "database-tls": frozenset({3159}),  # require_secure_transport
 }
 _DATABASE_DENIED: Final = 1044
+_DEADLOCK: Final = 1213
 _UNTRUSTED_CREATOR: Final = 1419
 _TLS_ERROR: Final = 2026
 _BROKEN: Final = re.compile(r"eof|reset|broken pipe|timed out|SYSCALL|lib\(0\)", re.IGNORECASE)
@@ -93,13 +94,15 @@ def _sharing_tls_context(base: Any) -> Any:
 
 
 def connection_error(error: Exception, what: str, *, reached: bool) -> BridgeError | None:
-    """Classify an error of login, privileges or the network; None for any other error.
+    """Classify a deadlock, or an error of login, privileges or the network; else None.
 
     Args:
         what: becomes the message; it quotes the error.
         reached: see :func:`bridge.drivers.failures.network_error`.
     """
     number = error.args[0] if error.args else None
+    if number == _DEADLOCK:
+        return DeadlockError(what, "try again", code="database-unavailable")
     if number == _UNTRUSTED_CREATOR:
         hint = (
             "set log_bin_trust_function_creators = ON (on a managed service: in its parameter "

@@ -11,7 +11,7 @@ from psycopg.pq.abc import PGconn
 from psycopg.rows import TupleRow
 
 from bridge.drivers import failures
-from bridge.drivers.failures import Refusal, network_error, outage, refused
+from bridge.drivers.failures import DeadlockError, Refusal, network_error, outage, refused
 from bridge.errors import BridgeError, ConfigError, SetupError
 
 __all__ = ["AsyncConnection", "Connection", "connection_error", "no_replication", "with_defaults"]
@@ -113,7 +113,7 @@ def _limited(
 
 
 def connection_error(error: psycopg.Error, what: str, *, reached: bool) -> BridgeError | None:
-    """Classify an error of login, privileges or the connection; None for any other error.
+    """Classify a deadlock, or an error of login, privileges or the connection; else None.
 
     Args:
         what: becomes the message; it quotes the error.
@@ -121,6 +121,8 @@ def connection_error(error: psycopg.Error, what: str, *, reached: bool) -> Bridg
     """
     if found := _pooler_refusal(error, what):
         return found
+    if isinstance(error, psycopg.errors.DeadlockDetected):
+        return DeadlockError(what, "try again", code="database-unavailable")
     if error.sqlstate is not None:
         if error.sqlstate in _BY_SQLSTATE:
             return refused(_BY_SQLSTATE[error.sqlstate], what)

@@ -1,14 +1,20 @@
-"""A standby server or an unknown name is a wrong URL only until a relay has committed a cursor."""
+"""Which errors are outages.
+
+A standby server or an unknown name is a wrong URL only until a relay has committed a cursor.
+"""
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
+from threading import Barrier
 
 import pytest
 
 from bridge.config import load_config
 from bridge.core.relay.settings import RelaySettings
 from bridge.drivers import failures
+from bridge.journals.generic.session import GenericSession
 from bridge.relay import factory, shard_factory
 from bridge.relay.process.gate import RelayGate
 from bridge.relay.process.instance import InstanceSettings
@@ -173,3 +179,29 @@ def test_a_leader_its_standby_and_a_new_relay_outlast_a_read_only_server(
             finally:
                 logging_mysql.run("SET GLOBAL read_only = OFF")
     stage.judge()
+
+
+def _errors_of_crossed_updates(url):
+    """Update two rows in opposite orders, in two sessions of the ordering `counter`."""
+    with closing(GenericSession(url, "preparing")) as session, session.transaction() as connection:
+        connection.exec_driver_sql("CREATE TABLE numbers (id int PRIMARY KEY, n int)")
+        connection.exec_driver_sql("INSERT INTO numbers VALUES (1, 0), (2, 0)")
+    each_holds_a_row = Barrier(2, timeout=60)
+
+    def update(first, second):
+        with closing(GenericSession(url, "updating")) as own, own.transaction() as connection:
+            connection.exec_driver_sql(f"UPDATE numbers SET n = 1 WHERE id = {first}")
+            each_holds_a_row.wait()
+            connection.exec_driver_sql(f"UPDATE numbers SET n = 2 WHERE id = {second}")
+
+    with ThreadPoolExecutor(2) as pool:
+        updates = [pool.submit(update, 1, 2), pool.submit(update, 2, 1)]
+    return [type(one.exception()) for one in updates if one.exception()]
+
+
+def test_a_deadlock_through_sqlalchemy_is_no_outage_on_postgresql(database_url):
+    assert _errors_of_crossed_updates(database_url) == [failures.DeadlockError]
+
+
+def test_a_deadlock_through_sqlalchemy_is_no_outage_on_mysql(mysql_url):
+    assert _errors_of_crossed_updates(mysql_url.partition("?")[0]) == [failures.DeadlockError]

@@ -12,7 +12,7 @@ from sqlalchemy.engine import URL
 from bridge.drivers import mysql
 from bridge.drivers.engines import require_extra
 from bridge.drivers.extras import mysql_driver
-from bridge.drivers.failures import DeadlockError, mark_reached, outage, was_reached
+from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
@@ -53,7 +53,6 @@ _SETTINGS = (
 _UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger
 _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1317, 1969, 3024})
-_DEADLOCK = 1213
 _ROW_REFUSED = frozenset({1217, 1451, 1644})  # by a foreign key, or a trigger's SIGNAL
 _TOO_DEEP = 3157
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
@@ -245,8 +244,6 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
     what = f"MySQL: {doing}: {redact(str(error))}"
     if found := mysql.connection_error(error, what, reached=reached):
         return found
-    if code == _DEADLOCK:
-        return DeadlockError(what, "try again", code="database-unavailable")
     if code in _BUSY:
         hint = "another transaction holds a lock: end it if this persists"
         return LockWaitError(what, hint, code="database-unavailable")

@@ -9,7 +9,7 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.rows import TupleRow
 
 from bridge.drivers import postgres
-from bridge.drivers.failures import DeadlockError, mark_reached, outage, was_reached
+from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_url
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.findings import Finding
@@ -139,8 +139,6 @@ def _error(error: psycopg.Error, doing: str, *, reached: bool) -> BridgeError:
     if error.diag.source_function == "check_enable_rls":
         hint = "give the role BYPASSRLS: row level security would hide events from it"
         return SetupError(what, hint, code="journal-unfit")
-    if isinstance(error, psycopg.errors.DeadlockDetected):
-        return DeadlockError(what, "try again", code="database-unavailable")
     if found := postgres.connection_error(error, what, reached=reached):
         return found
     match error:
