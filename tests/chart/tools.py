@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from tests.services.conda import CondaPackage
-from tests.services.maven import cache_folder
+from tests.services.downloads import cache_folder
 
 HELM = {"helm": "4.2.0", "helm3": "3.19.0"}
 KUBERNETES_VALIDATE = "1.37.0"

@@ -15,7 +15,8 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.integration.formats import adapted
-from tests.services.maven import ServerJars, cache_folder
+from tests.services.downloads import cache_folder
+from tests.services.maven import ServerJars
 from tests.services.processes import ProcessRunner, scratch_folder
 from tests.waiting import wait_until
 

@@ -1,6 +1,5 @@
 """Two PostgreSQL nodes under real Patroni, with etcd, configured as the manual says."""
 
-import fcntl
 import json
 import os
 import re
@@ -16,6 +15,7 @@ import psycopg
 from ruamel.yaml import YAML
 
 from tests.services.conda import CondaPackage
+from tests.services.downloads import INSTALL_LIMIT_S, installing
 from tests.services.ports import reserve_port
 from tests.services.postgres import find_postgres_binaries
 from tests.services.processes import ProcessRunner, scratch_folder, wait_until_started
@@ -38,10 +38,10 @@ _SLOT = "SELECT {} FROM pg_replication_slots WHERE slot_name LIKE 'bridge\\_app%
 def _patroni() -> Path:
     python = _PYTHON.program("python")
     program = python.with_name("patroni")
-    with (python.parents[2] / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with installing(python.parents[2]):
         if not program.exists():
-            subprocess.run([python, "-m", "pip", "install", "-q", *_PATRONI], check=True)
+            pip = [python, "-m", "pip", "install", "-q", *_PATRONI]
+            subprocess.run(pip, check=True, timeout=INSTALL_LIMIT_S)
     return program
 
 

@@ -1,4 +1,4 @@
-"""The suites that a release must pass, in parts of at most 30 minutes on two cores."""
+"""The suites that a release must pass, in parts of up to about 40 minutes on two cores."""
 
 from pathlib import Path
 

@@ -1,19 +1,15 @@
 """Servers that Debian does not have, from conda-forge: installed once per machine and version."""
 
-import fcntl
-import os
 import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.services.maven import cache_folder
+from tests.services.downloads import INSTALL_LIMIT_S, cache_folder, installing, public_cache
 
-__all__ = ["CondaPackage", "public_cache"]
+__all__ = ["CondaPackage"]
 
 _CLIENTS = ("micromamba", "mamba", "conda")
-_INSTALL_LIMIT_S = 900
-_PUBLIC_CACHE = Path("/var/cache/journal-bridge")
 
 
 @dataclass(frozen=True)
@@ -37,9 +33,7 @@ class CondaPackage:
     def program(self, name: str) -> Path:
         """Return a program's path, installing the package at first use under a lock."""
         prefix = self._done.with_name("env")
-        prefix.parent.mkdir(parents=True, exist_ok=True)
-        with prefix.with_name("lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with installing(prefix.parent):
             if not self._done.exists():
                 self._install(prefix)
         return prefix / "bin" / name
@@ -61,16 +55,11 @@ class CondaPackage:
             capture_output=True,
             text=True,
             check=False,
-            timeout=_INSTALL_LIMIT_S,
+            timeout=INSTALL_LIMIT_S,
         )
         if done.returncode != 0:
             raise RuntimeError(f"{wanted} could not be installed:\n{done.stdout}{done.stderr}")
         self._done.touch()
-
-
-def public_cache() -> Path:
-    """Return a folder for downloads that a server's own user can read."""
-    return _PUBLIC_CACHE if os.geteuid() == 0 else cache_folder()
 
 
 def _client() -> str | None:

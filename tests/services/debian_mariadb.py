@@ -1,11 +1,10 @@
 """MariaDB from a newer Debian release, unpacked with its libraries; conda-forge has no server."""
 
-import fcntl
 import shutil
 import subprocess
 from pathlib import Path
 
-from tests.services.conda import public_cache
+from tests.services.downloads import INSTALL_LIMIT_S, installing, public_cache
 
 __all__ = ["unpacked_mariadb"]
 
@@ -17,10 +16,8 @@ _PROGRAMS = ("sbin/mariadbd", "bin/my_print_defaults", "bin/resolveip")
 def unpacked_mariadb(version: str) -> Path:
     """Return the server's base directory; the machine's own packages stay as they are."""
     folder = public_cache() / "mariadb" / version
-    folder.mkdir(parents=True, exist_ok=True)
     root, done = folder / "root", folder / "done"
-    with (folder / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with installing(folder):
         if not done.exists():
             shutil.rmtree(root, ignore_errors=True)
             for package in _download(_SUITES[version], folder / "apt"):
@@ -62,4 +59,4 @@ def _use_own_libraries(program: Path, root: Path) -> None:
 
 
 def _run(*command: str | Path) -> str:
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    return subprocess.check_output(command, text=True, timeout=INSTALL_LIMIT_S)

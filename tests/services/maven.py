@@ -1,6 +1,5 @@
 """Jars of a server, fetched once per machine and version."""
 
-import fcntl
 import os
 import re
 import shutil
@@ -8,15 +7,9 @@ import subprocess
 from pathlib import Path
 from zlib import crc32
 
-__all__ = ["ServerJars", "cache_folder"]
+from tests.services.downloads import INSTALL_LIMIT_S, cache_folder, installing
 
-_FETCH_LIMIT_S = 600
-
-
-def cache_folder() -> Path:
-    """Return the cache folder for fetched or built servers."""
-    given = os.environ.get("BRIDGE_CACHE")
-    return Path(given) if given else Path.home() / ".cache" / "journal-bridge"
+__all__ = ["ServerJars"]
 
 
 class ServerJars:
@@ -48,9 +41,7 @@ class ServerJars:
     def folder(self) -> Path:
         """Return the jars' folder, fetching them with Maven at first use under a lock."""
         libs = self._cache() / "libs"
-        libs.parent.mkdir(parents=True, exist_ok=True)
-        with (libs.parent / "lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with installing(libs.parent):
             if not libs.exists():
                 self._fetch(libs)
         return libs
@@ -71,7 +62,7 @@ class ServerJars:
             capture_output=True,
             text=True,
             check=False,
-            timeout=_FETCH_LIMIT_S,
+            timeout=INSTALL_LIMIT_S,
         )
         if done.returncode != 0:
             raise RuntimeError(

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from multiprocessing.connection import Client, Listener
 
+from tests.services.downloads import paused_time_out
 from tests.services.kafka import KafkaBroker
 from tests.services.resolver import resolve_kafka
 from tests.services.runners import GivenRunner
@@ -55,7 +56,8 @@ def shared_broker() -> KafkaBroker:
     name = os.environ.get(_SOCKET_VARIABLE)
     if name is None:
         return resolve_kafka().start(1, _SETTINGS)
-    with Client(f"\0{name}") as controller:
+    # The controller may have to download the broker first, within limits of its own.
+    with paused_time_out(), Client(f"\0{name}") as controller:
         reply = controller.recv()
     if isinstance(reply, Exception):
         raise reply

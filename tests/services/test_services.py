@@ -21,6 +21,7 @@ from tests.services import (
     ServiceMissingError,
     resolver,
 )
+from tests.services.downloads import installing
 from tests.services.mysql import connect_mysql, database_of
 from tests.services.ports import reserve_port
 from tests.services.postgres import find_postgres_binaries
@@ -261,6 +262,18 @@ def test_a_reserved_port_cannot_be_reserved_again() -> None:
     assert all(15_000 <= port.number < 30_000 for port in ports)
     for port in ports:
         port.release()
+
+
+@pytest.mark.timeout(600)
+def test_an_installation_does_not_count_towards_a_time_out(tmp_path):
+    def is_timed():
+        return signal.getitimer(signal.ITIMER_REAL)[0] > 0
+
+    with installing(tmp_path / "server"):
+        with installing(tmp_path / "its runtime"):
+            assert not is_timed()
+        assert not is_timed()
+    assert is_timed()
 
 
 def test_a_given_server_is_used_first_but_never_broken(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,6 +1,5 @@
 """Programs that write through a real library. Each is built at first use, and kept in the cache."""
 
-import fcntl
 import shutil
 import subprocess
 import sys
@@ -11,7 +10,8 @@ from zlib import crc32
 from psycopg.conninfo import conninfo_to_dict
 
 from tests.services.conda import CondaPackage
-from tests.services.maven import ServerJars, cache_folder
+from tests.services.downloads import cache_folder, installing
+from tests.services.maven import ServerJars
 
 __all__ = ["Writer", "django", "emmett", "java", "watermill"]
 
@@ -73,9 +73,7 @@ def _built(name: str, *commands: list) -> Path:
     files = files or [_SOURCES / "java" / f"{name}.java"]
     digest = crc32(b"".join(file.read_bytes() for file in files))
     folder = cache_folder() / "libraries" / f"{name}-{digest:08x}"
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with installing(folder):
         if not (folder / "done").exists():
             for file in files:
                 shutil.copy(file, folder)
