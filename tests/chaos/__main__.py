@@ -16,25 +16,25 @@ def main() -> None:
     """Inject faults up to a time or a count, then run a rolling restart; print both reports."""
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
     parser.add_argument("--minutes", type=float, default=10.0, help="how long to strike")
-    parser.add_argument("--blows", type=int, help="strike so often instead")
+    parser.add_argument("--faults", type=int, help="inject this many faults instead")
     parser.add_argument("--seed", type=int, default=random.randrange(2**32))
     parser.add_argument("--kind", action="append", choices=list(FAULTS), help="only these")
     parser.add_argument("--journal", choices=list(JOURNALS), default="bridge")
     parser.add_argument("--no-rolling", action="store_true", help="without the rolling restart")
     arguments = parser.parse_args()
     print(f"seed {arguments.seed}", flush=True)
-    blows: int | None = arguments.blows
+    faults: int | None = arguments.faults
     end_s: float = time.monotonic() + arguments.minutes * 60
 
     def is_over(report: Report) -> bool:
-        return time.monotonic() >= end_s if blows is None else report.faults >= blows
+        return time.monotonic() >= end_s if faults is None else report.faults >= faults
 
     folder = Path(tempfile.mkdtemp(prefix="bridge-chaos-"))
     print(f"logs of all processes in {folder}", flush=True)
-    (folder / "blows").mkdir()
+    (folder / "faults").mkdir()
     kinds = arguments.kind or ()
     report = run(
-        folder / "blows",
+        folder / "faults",
         arguments.seed,
         is_over,
         kinds,

@@ -46,7 +46,7 @@ class Rolling:
         return "\n".join(
             [
                 f"rolling restart of two relays under {self.rows_per_s:,.0f} rows/s: "
-                "consumers saw no error, 0 missing, 0 doubled, 0 inverted",
+                "consumers saw no error, 0 missing, 0 duplicated, 0 out of order",
                 f"{'commit to consumer':<20}{'rows':>8}{'p50':>10}{'p99':>10}{'longest':>10}",
                 _line("before", self.before_s),
                 _line("during", self.during_s),

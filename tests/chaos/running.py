@@ -73,8 +73,9 @@ class Report:
 
     def __str__(self) -> str:
         lines = [
-            f"{self.faults} blows in {self.seconds:.0f} s, {self.rows} events: "
-            "0 missing, 0 doubled, 0 inverted, 0 effects before causes; read model = journal",
+            f"{self.faults} faults in {self.seconds:.0f} s, {self.rows} events: "
+            "0 missing, 0 duplicated, 0 out of order, 0 effects before causes; "
+            "read model = journal",
             "records of another producer in the same topics: "
             + ", ".join(f"{number} {kind}" for kind, number in self.foreign.items()),
             "",
