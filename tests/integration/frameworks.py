@@ -181,6 +181,7 @@ class PekkoWriter(FrameworkWriter):
         if self._process is not None:
             self._process.kill()
             self._process.wait()
+            self._process.stdin.close()
 
     def _settings(self) -> str:
         server = conninfo_to_dict(self.url)
