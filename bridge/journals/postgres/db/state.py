@@ -106,6 +106,7 @@ class PostgresState(SqlState[_Conn]):
     def update(self, conn: _Conn, change: StateChange) -> None:
         with conn.transaction():
             conn.execute(_LOCAL_COMMIT)
+            self._rows(conn, "lock_renewal")
             for key, value in change(dict(self._rows(conn, "lock_witnesses"))).items():
                 self.put(conn, key, value)
 
