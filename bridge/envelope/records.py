@@ -208,10 +208,7 @@ class RowEncoder:
         return [self._names.of_tags(tags) for tags in found if not self._tags_problem(tags)]
 
     def encode(
-        self,
-        rows: Sequence[JournalRow],
-        topics: Mapping[str, TopicFacts | str],
-        now_ms: int,
+        self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str], now_ms: int
     ) -> list[EncodedRow[OutboundRecord]]:
         """Encode rows in order. A row that cannot be sent has the reason in `problem`.
 
@@ -221,10 +218,7 @@ class RowEncoder:
         return self._encode_each(all_with_user_headers(rows), self._prepare(rows, topics), now_ms)
 
     def encode_page(
-        self,
-        rows: Sequence[JournalRow],
-        topics: Mapping[str, TopicFacts | str],
-        now_ms: int,
+        self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str], now_ms: int
     ) -> list[Encoded[OutboundRecord]]:
         """Like `encode`, but return the rows that can be sent in blocks, which is much faster."""
         rows, prepared = all_with_user_headers(rows), self._prepare(rows, topics)

@@ -64,12 +64,7 @@ class RowEvaluator:
     """
 
     def __init__(
-        self,
-        session: MysqlSession,
-        table: MysqlTable,
-        limits: PageLimits,
-        *,
-        as_keys: bool = False,
+        self, session: MysqlSession, table: MysqlTable, limits: PageLimits, *, as_keys: bool = False
     ) -> None:
         self._session = session
         self._table = table
