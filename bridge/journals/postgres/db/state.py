@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from psycopg import Connection, sql
+from psycopg import Connection, errors, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import JournalIdentity
@@ -104,11 +104,17 @@ class PostgresState(SqlState[_Conn]):
         return dict(self._rows(conn, "witnesses"))
 
     def update(self, conn: _Conn, change: StateChange) -> None:
+        try:
+            self._update_once(conn, change)
+        except errors.UniqueViolation:  # there was no row to lock, and another relay was quicker
+            self._update_once(conn, change)
+
+    def _update_once(self, conn: _Conn, change: StateChange) -> None:
         with conn.transaction():
             conn.execute(_LOCAL_COMMIT)
-            self._rows(conn, "lock_renewal")
-            for key, value in change(dict(self._rows(conn, "lock_witnesses"))).items():
-                self.put(conn, key, value)
+            stored = dict(self._rows(conn, "lock_witnesses"))
+            for key, value in change(stored).items():
+                self._rows(conn, "write" if key in stored else "insert", key=key, value=value)
 
     @contextmanager
     def locked(self, conn: _Conn) -> Iterator[None]:

@@ -8,10 +8,6 @@ SELECT key, value FROM {state}
 WHERE app = %(app)s AND journal = %(journal)s AND starts_with(key, 'witness')
 ORDER BY key
 
--- name: lock_renewal
--- Serializes relays also before the first witness, when there is no row to lock.
-SELECT pg_advisory_xact_lock(hashtextextended('witness ' || %(app)s || ' ' || %(journal)s, 0))
-
 -- name: lock_witnesses
 SELECT key, value FROM {state}
 WHERE app = %(app)s AND journal = %(journal)s AND starts_with(key, 'witness')
@@ -22,6 +18,9 @@ SELECT key, value FROM {state} WHERE app = %(app)s AND journal = %(journal)s
 
 -- name: get
 SELECT value FROM {state} WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s
+
+-- name: insert
+INSERT INTO {state} (app, journal, key, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
 
 -- name: write
 INSERT INTO {state} (app, journal, key, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)

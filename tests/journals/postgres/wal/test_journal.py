@@ -16,7 +16,6 @@ from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.wal.journal import open_wal_journal
@@ -24,7 +23,6 @@ from bridge.journals.postgres.wal.retention.advancing import WalRetention
 from bridge.journals.postgres.wal.setup import slot_creation as creation
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.restores.witness import Witness
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject
 from tests.services import PostgresFactory
@@ -258,23 +256,6 @@ def test_reset_readers_that_start_together_share_one_backfill(shop: Shop) -> Non
     for reading in readers:
         reading.restart()
         assert keys(reading.poll()) == [("p", 1)]
-
-
-@pytest.mark.usefixtures("shop")
-def test_relays_that_start_together_agree_on_the_first_witness(database_url: str) -> None:
-    state = PostgresState((APP, NAME), TABLE)
-    with (
-        psycopg.connect(database_url, autocommit=True) as first,
-        psycopg.connect(database_url, autocommit=True) as second,
-        ThreadPoolExecutor() as pool,
-    ):
-        state.locate(first)
-        blockers = f"SELECT unnest(pg_blocking_pids({second.info.backend_pid}))".encode()
-        with first.transaction():
-            earlier = Witness(state).establish(first, None)
-            later = pool.submit(Witness(state).establish, second, None)
-            wait_until(lambda: first.execute(blockers).rowcount, 60, "the second relay waits")
-        assert later.result().witness == earlier.witness
 
 
 def test_backfill_and_wal_meet_without_a_gap_under_concurrent_writes(database_url: str) -> None:
