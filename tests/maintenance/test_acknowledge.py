@@ -43,6 +43,8 @@ def test_the_hint_publishes_bypassed_rows_and_clears_their_count(request, produc
     for n in (2, 3):
         _bypass_the_trigger(site, n)
         assert "1 rows bypassed" in site.bridge.end_of_call("status").out
+        checked = site.bridge.end_of_call("check", "--connect").out
+        assert "`bridge acknowledge bypassed_rows`" in checked  # closes no other report
         acknowledge = ["acknowledge", "bypassed_rows"]
         for command in (["init"], ["cursors", "reanchor", "--yes"], acknowledge, ["status"]):
             site.bridge.call(*command)

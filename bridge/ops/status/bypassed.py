@@ -48,7 +48,8 @@ def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
         return error(
             f"{counted} bypassed the installation and will not be relayed",
             "if `bridge verify` lists missing events, run `bridge init` and `bridge cursors "
-            "reanchor`; with `start: now`, write them again instead. Then run `bridge acknowledge`",
+            "reanchor`; with `start: now`, write them again instead. Then run "
+            "`bridge acknowledge bypassed_rows`",
         )
     if rows.unmatched:
         return warning(
