@@ -33,11 +33,7 @@ from bridge.layouts.zones import time_zone
 __all__ = ["Columns", "layout_of"]
 
 _CUSTOM: Final = Layout(
-    table="events",
-    persistence_id=(),
-    sequence_nr=None,
-    payload="",
-    tags=FixedTags(()),
+    table="events", persistence_id=(), sequence_nr=None, payload="", tags=FixedTags(())
 )
 _SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id", "event_id")
 _AS_NUMBER: Final = {"true": "1", "false": "0"}  # MySQL has no booleans

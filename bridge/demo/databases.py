@@ -51,10 +51,7 @@ class DemoSession:
     """A connection, used by one thread."""
 
     def __init__(
-        self,
-        conn: Any,
-        dialect: DemoDialect,
-        errors: Callable[[str], AbstractContextManager[None]],
+        self, conn: Any, dialect: DemoDialect, errors: Callable[[str], AbstractContextManager[None]]
     ) -> None:
         self._conn = conn
         self._dialect = dialect

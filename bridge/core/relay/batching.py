@@ -139,9 +139,7 @@ class BatchLimits:
         records = self.max_records + full.max_records // _GROWTH + 1
         size = self.max_bytes + full.max_bytes // _GROWTH + 1
         return replace(
-            self,
-            max_records=min(full.max_records, records),
-            max_bytes=min(full.max_bytes, size),
+            self, max_records=min(full.max_records, records), max_bytes=min(full.max_bytes, size)
         )
 
 

@@ -27,11 +27,7 @@ class DynamodbEventReader:
     """
 
     def __init__(
-        self,
-        client: Any,
-        table: DynamodbTable,
-        threads: Executor,
-        feed: StreamFeed | None = None,
+        self, client: Any, table: DynamodbTable, threads: Executor, feed: StreamFeed | None = None
     ) -> None:
         self._feed = feed
         self._client = client

@@ -347,11 +347,7 @@ class Transactions:
         return not after.covers(self._last_drop)
 
     def _rows(
-        self,
-        inserts: Iterable[list[LoggedRow]],
-        taken: GtidState,
-        known: int,
-        committed_ms: int,
+        self, inserts: Iterable[list[LoggedRow]], taken: GtidState, known: int, committed_ms: int
     ) -> Iterator[Step]:
         """Yield the rows of the transaction after `taken`, except for the first `known`."""
         before, number, make = str(taken), 0, self._make
