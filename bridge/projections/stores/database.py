@@ -23,7 +23,7 @@ from bridge.projections.stores.base import ClaimLostError, ConflictError
 from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
-from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
+from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect, close_failed_cursor
 from bridge.projections.stores.engines import new_engine, with_empty_pool
 from bridge.projections.stores.errors import (
     is_protocol_error,
@@ -340,6 +340,7 @@ def _end_failed_commit(connection: Connection) -> None:
 
 
 def _note_error(context: ExceptionContext) -> None:
+    close_failed_cursor(context.original_exception)
     if (guard := _guards.get(context.connection)) is not None:
         guard.note_error(context.sqlalchemy_exception or context.original_exception)
 

@@ -1,20 +1,35 @@
 """Read models in SQLite, where a transaction that writes locks the whole file."""
 
 import sqlite3
+import traceback
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, closing, suppress
 from typing import Any
 
+import aiosqlite
 from sqlalchemy import Connection, Executable, Table
 from sqlalchemy.dialects.sqlite import insert
 from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy.util import await_only
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.projections.stores.dialects.base import StoreDialect, chunks
 from bridge.projections.stores.dialects.sqlite_queue import first_in_queue
 from bridge.projections.stores.transaction_guard import TransactionGuard
 
-__all__ = ["SqliteStoreDialect"]
+__all__ = ["SqliteStoreDialect", "close_failed_cursor"]
+
+
+def close_failed_cursor(error: BaseException) -> None:
+    """Close the cursor that SQLAlchemy 2.0 leaves open in a local variable if a statement fails.
+
+    Otherwise the garbage collector may free it while its connection waits for the write lock.
+    That blocks the event loop, and with it a projection that holds the lock, until the time-out.
+    """
+    if isinstance(error, sqlite3.Error):
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            if isinstance(cursor := frame.f_locals.get("_cursor"), aiosqlite.Cursor):
+                await_only(cursor.close())
 
 
 class _SqliteGuard(TransactionGuard):
@@ -66,7 +81,8 @@ class SqliteStoreDialect(StoreDialect):
             connection.connection.rollback()
             try:
                 cursor.execute("RELEASE bridge_probe")
-            except sqlite3.OperationalError:  # the rollback has removed it
+            except sqlite3.OperationalError as e:  # the rollback has removed it
+                close_failed_cursor(e)
                 return False
         return True
 
