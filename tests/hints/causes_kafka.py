@@ -145,8 +145,11 @@ def relay_that_starts_during_a_single_run(scene):
     scene.write("b", *scene.expected["b"])
     other = scene.bridge.but_for("relay.batch_max_records", 500, "other")
     scene.set("relay", batch_max_records=1)
+    # Reading the records waits until no transaction is open, which may be after the whole run.
+    end_offset = partial(scene.reader.log_length, scene.topic, 1)
+    two_commits = end_offset() + 4  # each takes a record and a marker
     scene.relay = scene.start("--until-caught-up")
-    wait_until(lambda: len(scene.records()) > 1, 60, "it publishes")
+    wait_until(lambda: end_offset() >= two_commits, 60, "it publishes")
     scene.relay.pause()
     successor = scene.stack.enter_context(Relay(replace(other, log=other.log.with_stem("other"))))
     scene.await_events(successor)
