@@ -7,7 +7,13 @@ from pathlib import Path
 
 __all__ = ["RELEASES", "extract", "run_released"]
 
-RELEASES = {"0.1.0": "e5c4f27", "0.2.0": "eff6f43", "0.3.0": "5b95784", "0.4.0": "57309e4"}
+RELEASES = {
+    "0.1.0": "e5c4f27",
+    "0.2.0": "eff6f43",
+    "0.3.0": "5b95784",
+    "0.4.0": "57309e4",
+    "1.0.0": "e2318ce",
+}
 
 
 def extract(release: str, folder: Path) -> None:

@@ -58,7 +58,9 @@ async def retry(url):
 asyncio.run(retry(sys.argv[1]))
 """
 
-_WITH_DEAD_LETTERS = list(product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0.3.0", "0.4.0"]))
+_WITH_DEAD_LETTERS = list(
+    product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0.3.0", "0.4.0", "1.0.0"])
+)
 """Version 0.1.0 has neither dead letters nor read models in MariaDB."""
 
 
@@ -102,7 +104,7 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
 
 
 @_cases(
-    in_ci=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "0.4.0")],
+    in_ci=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "1.0.0")],
     others=[("sqlite", "0.1.0"), *_WITH_DEAD_LETTERS],
 )
 def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, tmp_path, request):

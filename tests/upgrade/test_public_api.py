@@ -1,4 +1,4 @@
-"""Programs written against 0.1.0 to 0.4.0 still find their modules, names and parameters."""
+"""Programs written against 0.1.0 to 1.0.0 still find their modules, names and parameters."""
 
 import importlib
 from collections import defaultdict

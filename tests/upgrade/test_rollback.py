@@ -33,7 +33,13 @@ def neon_url(database_url):
 
 
 @pytest.mark.parametrize(
-    "released", [pytest.param("0.3.0", marks=pytest.mark.slow), list(RELEASES)[-1]], indirect=True
+    "released",
+    [
+        pytest.param("0.3.0", marks=pytest.mark.slow),
+        pytest.param("0.4.0", marks=pytest.mark.slow),
+        list(RELEASES)[-1],
+    ],
+    indirect=True,
 )
 @pytest.mark.parametrize(
     ("database", "journal"),
