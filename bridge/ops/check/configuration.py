@@ -51,14 +51,13 @@ def trigger_order_remark(config: Config, name: str) -> str | None:
     is_numbered_by_trigger = (
         journal.install == "outbox" and not journal.effective_layout.sequence_nr
     )
-    # SQLite has no such log, and needs none: its writers cannot overlap.
-    logs = [ordering for ordering in ("wal", "binlog") if ordering in journal.backend.orderings]
-    if not (is_numbered_by_trigger and logs and config.topics_of(name).compacted):
+    if not (is_numbered_by_trigger and config.topics_of(name).compacted):
         return None
+    log = "wal" if "wal" in journal.backend.orderings else "binlog"
     return (
         "with the trigger, a key's order is that of the inserts, not of the commits, so a "
         "compacted topic can end on an older state. Lock the entity before you insert its event "
-        f"(an ORM may flush the insert first), or read the log with `ordering: {logs[0]}`"
+        f"(an ORM may flush the insert first), or read the log with `ordering: {log}`"
     )
 
 
