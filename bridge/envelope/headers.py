@@ -52,7 +52,7 @@ FORMAT_HEADER = "bridge_format"
 """Names the format of a record that may differ from the stored event; absent from raw records."""
 
 DIGEST_HEADER = "bridge_digest"
-"""Ties such a record to the stored event; see `bridge.envelope.digest`."""
+"""Ties such a record, or a JSON null's tombstone, to its event; see `bridge.envelope.digest`."""
 
 TYPE_INDEX, TIME_INDEX = 3, 5
 """The positions of the event's type and time among the headers that `HeaderFactory` builds."""

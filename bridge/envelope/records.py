@@ -9,6 +9,7 @@ from operator import attrgetter, mul
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, RowKey, UnreadableRow
 from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, Targets
+from bridge.envelope.digest import digest_header
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.formatter import BlockError, Formatter
 from bridge.envelope.headers import (
@@ -18,6 +19,7 @@ from bridge.envelope.headers import (
     HeaderFactory,
     HeaderNameError,
 )
+from bridge.envelope.json_null import JSON_NULL, is_json_null
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.topic_names import TopicNames
@@ -264,6 +266,8 @@ class RowEncoder:
         used = {one: target for one in distinct if (target := targets[one]) is not None}
         if len(used) < len(distinct) or not all(payloads) or UnreadableRow in map(type, rows):
             return None
+        if self._names.compacted and JSON_NULL in payloads:  # it may be a tombstone
+            return None
         if (parts := self._headers.parts(columns)) is None:
             return None
         keys, hashes, kinds, header_sizes, metadata = parts
@@ -354,8 +358,9 @@ class RowEncoder:
         if not targets:
             return _unrouted(row)
         formatter = self._formatter
-        deletes = payload is None and self._has_compacted_topic(row)
-        if payload is None and not deletes and not (formatter and formatter.publishes_null):
+        deletes_everywhere = payload is None and self._has_compacted_topic(row)
+        publishes_null = deletes_everywhere or (formatter and formatter.publishes_null)
+        if payload is None and not publishes_null:
             why = "its payload is NULL, which is a deletion only in topics.compacted"
             return self._unsendable(row, 0, why)
         size = len(payload) if payload else 0
@@ -368,22 +373,27 @@ class RowEncoder:
         size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
             return self._unsendable(row, size, targets)
-        if not self._event_times:
-            timestamp_ms = SEND_TIME
-        elif not 0 < timestamp_ms <= _INT64_MAX:  # librdkafka replaces 0; Java rejects less
-            timestamp_ms = 1 if timestamp_ms <= 0 else _INT64_MAX
+        timestamp_ms = _valid_timestamp(timestamp_ms) if self._event_times else SEND_TIME
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()
         total = 0
+        # Unlike NULL, it is a valid value, so the consumers of the row's other topics still get it.
+        deletes_if_compacted = is_json_null(payload, row.content_type)
         for facts, topic, singles, limit, limits_time in targets:
             partition = key_hash % len(singles)
             record = new_record((topic, partition, key, payload, timestamp_ms, headers))
+            deletes = (
+                self._names.is_compacted(topic) if deletes_if_compacted else deletes_everywhere
+            )
             if formatter:
                 try:
                     record = formatter.format(row, record, len(singles), deletes=deletes)
                 except UnencodableError as e:
                     return self._unfit(row, e)
                 partition, size = record.partition, _size_bound(record)
+            elif deletes and payload is not None:
+                record = _without_value(row, record)
+                size = _size_bound(record)
             if size > limit and (exact := exact_size(record)) > limit:
                 why = f"topic {facts.name} takes max.message.bytes={facts.max_message_bytes}"
                 return self._unsendable(row, exact, why)
@@ -395,6 +405,16 @@ class RowEncoder:
         return _row(
             (persistence_id, sequence_nr, sort_key, records, total, partitions, None, row, None)
         )
+
+
+def _valid_timestamp(timestamp_ms: int) -> int:
+    """Return the nearest time that a record can have: librdkafka replaces 0; Java rejects less."""
+    return min(max(timestamp_ms, 1), _INT64_MAX)
+
+
+def _without_value(row: JournalRow, raw: OutboundRecord) -> OutboundRecord:
+    """Return a raw record as a tombstone that still compares equal to its row's payload."""
+    return raw._replace(value=None, headers=[*raw.headers, digest_header(row, None)])
 
 
 def _header_problem(error: UnicodeEncodeError | HeaderNameError) -> str:

@@ -62,7 +62,9 @@ class Formatter:
             partitions: the partition count of the record's topic.
             deletes: the record is a tombstone.
         """
-        row, record = stored, raw
+        # Transforms and formats know a deletion only as NULL, although JSON's null is one too.
+        row = stored._replace(payload=None) if deletes else stored
+        record = raw
         rewrite = self._format.tombstone if deletes else self._format.rewrite
         try:
             for transform in self._transforms:

@@ -45,8 +45,10 @@ AND {column} > '1970-01-02' AND {time} < UNIX_TIMESTAMP(NOW(6)) * 1000 - %(age_m
 {time} BETWEEN 1 AND UNIX_TIMESTAMP() * 1000 - %(age_ms)s
 
 -- name: old_logged_rows
+-- A payload that is NULL or JSON's null may be a tombstone.
 SELECT {primary_key}, NULL, {key}, CONVERT(LEFT({event_id}, 100) USING binary),
-       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent}, {payload} IS NULL,
+       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent},
+       COALESCE(CONVERT({payload} USING binary) = 'null', TRUE),
        COALESCE((SELECT GROUP_CONCAT(-noted.sequence_nr) FROM bridge_before AS noted
                  WHERE noted.app = %(app)s AND noted.journal = %(journal)s
                    AND noted.persistence_id = CONCAT(%(receipt)s, {key}) COLLATE {collation}), {number})
@@ -56,7 +58,8 @@ FROM {journal_table} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 -- A copy's id is its key's number. Without a copy, a row is published or part of the backfill.
 -- A repeated row gets no number. Up to the number `unchecked`, repeats left no trace.
 SELECT {primary_key}, copied.ordering, {key}, CONVERT(LEFT({event_id}, 100) USING binary),
-       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent}, {payload} IS NULL,
+       CONVERT({id} USING binary), LEFT(CONVERT({tags} USING binary), 65536), {is_sent},
+       COALESCE(CONVERT({payload} USING binary) = 'null', TRUE),
        IF((SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL
           AND (known.number > %(unchecked)s OR CONVERT({event_id} USING utf8mb4) REGEXP %(uuid)s),
           known.number, NULL)

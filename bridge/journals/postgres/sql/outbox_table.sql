@@ -40,16 +40,22 @@ AND {time} < extract(epoch FROM now()) * 1000 - %(age_ms)s
 {time} BETWEEN 1 AND (extract(epoch FROM now()) * 1000)::bigint - %(age_ms)s
 
 -- name: old_copied_rows
+-- A payload that is NULL or JSON's null may be a tombstone. Its size spares reading the large ones.
 SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
        CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
-       {is_sent}, {payload} IS NULL, {number}
+       {is_sent},
+       CASE WHEN pg_column_size({payload}) > 64 THEN false
+            ELSE coalesce({payload}::text IN ('null', 'null'::bytea::text), true) END,
+       {number}
 FROM {journal} AS raw WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
 -- name: old_logged_rows
 -- The innermost SELECT computes the digest once, and not for each of the reader's entries.
 SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
        CASE WHEN octet_length({tags}) <= 65536 AND ({invalid_tags}) IS NOT TRUE THEN {tags} END,
-       {is_sent}, {payload} IS NULL,
+       {is_sent},
+       CASE WHEN pg_column_size({payload}) > 64 THEN false
+            ELSE coalesce({payload}::text IN ('null', 'null'::bytea::text), true) END,
        coalesce((SELECT string_agg((-first_nr)::text, ',') FROM {before} AS noted
                  WHERE noted.app = {app} AND noted.journal = {reader}
                    AND noted.persistence_id = (SELECT {receipt} || {key})), {number}::text)
