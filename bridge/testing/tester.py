@@ -16,6 +16,7 @@ from sqlalchemy.ext.asyncio import AsyncEngine
 from bridge import writer
 from bridge.core.projection.offsets import PartitionKey
 from bridge.envelope.inbound import Event
+from bridge.envelope.json_null import is_json_null
 from bridge.errors import ConfigError
 from bridge.projections import Projection, SqlStore
 from bridge.projections.handlers.calling import RepeatBatchError
@@ -48,7 +49,7 @@ def make_events(
 
     Args:
         events: pydantic models and dataclasses, whose class names become the event types, or
-            instances of `bridge.writer.Event`.
+            instances of `bridge.writer.Event`. A tombstone arrives as from a compacted topic.
         after: the sequence number before the first event.
         replayed: they come again after a reset.
 
@@ -62,7 +63,7 @@ def make_events(
         else one
         for one in events
     ]
-    return [
+    received = [
         Event(
             persistence_id=stored_id,
             sequence_nr=number,
@@ -82,6 +83,13 @@ def make_events(
         )
         for number, row in enumerate(encode_events(stored_id, written, wall_clock_ms), after + 1)  # type: ignore[arg-type]
     ]
+    return [_as_compacted(event) for event in received]
+
+
+def _as_compacted(event: Event) -> Event:
+    if is_json_null(event.payload, event.content_type):
+        return replace(event, payload=b"", deleted=True)
+    return event
 
 
 class _Opened(NamedTuple):

@@ -162,12 +162,13 @@ def _payload(payload: object) -> tuple[bytes, str]:
         return _json(dict(payload)), "application/json"
     if is_lazy_string(payload):
         return _payload(str(payload))
-    raise FaultError(
-        "payload",
-        f"payload is {type(payload).__name__}",
+    hint = (
         "pass a dict, pydantic model or dataclass (stored as JSON), bytes, or a str (stored as "
-        "UTF-8)",
+        "UTF-8)"
     )
+    if payload is None:  # it may be a mistake, so it deletes nothing
+        hint += "; to delete the key in a compacted topic, append Event.tombstone(type=…, tags=…)"
+    raise FaultError("payload", f"payload is {type(payload).__name__}", hint)
 
 
 def _model_json(payload: object) -> bytes:

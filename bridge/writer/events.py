@@ -5,9 +5,11 @@ Limits are checked when writing, because a relay that meets a bad row later can 
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, is_dataclass
-from typing import Any, ClassVar, Protocol, TypeAlias
+from typing import Any, ClassVar, Protocol, Self, TypeAlias
 
 from pydantic import BaseModel
+
+from bridge.envelope.json_null import JSON_NULL
 
 __all__ = [
     "BIGINT_MAX",
@@ -73,3 +75,25 @@ class Event:
     def __post_init__(self) -> None:
         if self.type == "" and is_model_class(type(self.payload)):
             object.__setattr__(self, "type", type(self.payload).__name__)
+
+    @classmethod
+    def tombstone(
+        cls,
+        *,
+        type: str,  # noqa: A002 - the field's name
+        tags: Sequence[str] = (),
+        metadata: Mapping[str, str] | None = None,
+        timestamp_ms: int | None = None,
+    ) -> Self:
+        """Return an event that deletes its entity's key in the topics of ``topics.compacted``.
+
+        Its payload is JSON's ``null``, which is also its value in any other topic.
+        """
+        return cls(
+            type=type,
+            payload=JSON_NULL,
+            tags=tags,
+            metadata=metadata or {},
+            timestamp_ms=timestamp_ms,
+            content_type="application/json",
+        )

@@ -1,0 +1,99 @@
+"""The records of a payload that is JSON's null, and the writer's tombstones."""
+
+import pytest
+from sqlalchemy import create_engine
+
+from bridge.core.relay.batching import single_rows
+from bridge.envelope.digest import RowDigests, content_digest
+from bridge.envelope.formats.cloudevents import CloudEventsFormat
+from bridge.envelope.formats.formatter import Formatter
+from bridge.envelope.records import RowEncoder, exact_size
+from bridge.envelope.topic_names import TopicNames
+from bridge.testing import create_journal, make_events
+from bridge.writer import Event, InvalidEventError, append, read_events
+from tests.envelope.formats.encoding import SOURCE
+from tests.envelope.formats.test_blocks import _FORMATS
+from tests.envelope.rows import facts, row
+
+_TOPICS = {name: facts(name) for name in ("states", "log")}
+_JSON = "application/json"
+
+
+def _records(stored, formatter=None, compacted=("states",)):
+    """Encode a row as the relay does: in a page, which has a fast path."""
+    names = TopicNames(app="shop", journal="orders", template="{tag}", compacted=compacted)
+    page = RowEncoder(names, SOURCE, formatter=formatter).encode_page([stored], _TOPICS, 1)
+    [encoded] = single_rows(page)
+    assert encoded.problem is None
+    assert encoded.size >= sum(map(exact_size, encoded.records))
+    return encoded.records
+
+
+def _null(*tags, content_type=_JSON):
+    return row(payload=b"null", tags=tags, content_type=content_type, metadata=(("id", "e1"),))
+
+
+def _digest(record):
+    headers = {name: value and value.encode() for name, value in record.headers}
+    return content_digest(record.value, headers)
+
+
+@pytest.mark.parametrize("name", [None, *_FORMATS])
+def test_in_every_format_it_is_a_tombstone_that_equals_its_row(name):
+    formatter = name and Formatter(SOURCE, *_FORMATS[name])
+    stored = _null("states")
+    [record] = _records(stored, formatter)
+    [of_sql_null] = _records(stored._replace(payload=None), formatter)
+    assert (record.key, record.value) == (of_sql_null.key, None)
+    assert _digest(record) == RowDigests().of(stored)
+
+
+@pytest.mark.parametrize("formatter", [None, Formatter(SOURCE, CloudEventsFormat(SOURCE))])
+def test_the_rows_other_topics_get_what_they_would_without_compaction(formatter):
+    stored = _null("states", "log")
+    tombstone, other = _records(stored, formatter)
+    assert tombstone.value is None
+    assert other.value is not None
+    assert other == _records(stored, formatter, compacted=())[1]
+
+
+@pytest.mark.parametrize(
+    ("content_type", "value"),
+    [
+        ("Application/JSON; charset=utf-8", None),
+        ("application/vnd.shop+json", None),
+        ("text/plain;charset=utf-8", b"null"),
+        ("application/octet-stream", b"null"),
+        (None, b"null"),
+    ],
+)
+def test_only_json_has_a_null(content_type, value):
+    [record] = _records(_null("states", content_type=content_type))
+    assert record.value == value
+
+
+def test_the_writer_stores_a_tombstone_as_null():
+    engine = create_engine("sqlite://")
+    create_journal(engine)
+    with engine.begin() as connection:
+        append(
+            connection,
+            "ada",
+            [Event.tombstone(type="Deleted", tags=["states"])],
+            expected_sequence_nr=0,
+        )
+        [stored] = read_events(connection, "ada")
+    engine.dispose()
+    assert (stored.json(), stored.content_type, stored.tags) == (None, _JSON, ("states",))
+
+
+def test_none_deletes_nothing_by_mistake():
+    with pytest.raises(InvalidEventError) as refusal:
+        make_events("ada", Event(type="Deleted", payload=None))
+    assert "Event.tombstone" in refusal.value.hint
+
+
+def test_a_handlers_test_gets_the_writers_tombstone_as_a_deletion():
+    written = Event(type="Named", payload="null"), Event.tombstone(type="Deleted")
+    received = [(event.payload, event.deleted) for event in make_events("ada", *written)]
+    assert received == [(b"null", False), (b"", True)]
