@@ -99,6 +99,8 @@ def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) ->
     click.echo(f"journal {name}:")
     for topic, before, after in updater.grown:
         click.echo(f"  topic {topic} has grown from {before} to {after} partitions")
+    for what, hint in updater.warnings():
+        click.echo(f"warning: {what}\nhint: {hint}", err=True)
     if dry_run:
         click.echo(UNCHANGED)
         return

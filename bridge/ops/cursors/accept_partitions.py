@@ -24,6 +24,13 @@ from bridge.relay.shard.transactions.recovery import TransactionRecovery
 
 __all__ = ["Growth", "PartitionUpdater"]
 
+_FORMER_RECORDS_HINT = (
+    "once the partitions are accepted, let the application write every key's state again, and "
+    "wait until all consumers have read that. Then set `retention.ms=-1,cleanup.policy=[compact,"
+    "delete]` on the topic, delete the records below the switch offsets with "
+    "kafka-delete-records.sh, and set `cleanup.policy=compact` again"
+)
+
 
 class Growth(NamedTuple):
     """A topic that has more partitions than some cursor knows."""
@@ -58,6 +65,17 @@ class PartitionUpdater:
             # Old and new shards may not cover all partitions.
             if self.grown and change and not change.reanchors and len(changes) > 1:
                 raise unfinished(journal, change)
+
+    def warnings(self) -> Iterator[tuple[str, str]]:
+        """Yield the consequence and its remedy for each compacted topic that has grown."""
+        grown_topics = sorted({growth.topic for growth in self.grown})
+        for topic in filter(self._context.names.is_compacted, grown_topics):
+            what = (
+                f"topic {topic} is compacted: a key that moves keeps a record in its former "
+                "partition, which no later record or tombstone replaces. A consumer that starts "
+                "from the beginning can end on that old state"
+            )
+            yield what, _FORMER_RECORDS_HINT
 
     def run(self) -> Iterator[tuple[str, PartitionSwitch]]:
         """Commit the cursors that need it; yield each topic and switch once it is committed.
