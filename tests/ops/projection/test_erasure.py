@@ -1,8 +1,6 @@
 """The procedure of docs/operations/erasure.md, with Kafka's own tools and a running relay."""
 
-import os
 import shlex
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -17,14 +15,10 @@ from tests.hostile.relays import Bridge, Relay
 from tests.ops.projection.site import TARGET, Site, keys
 from tests.ops.shop import Shop
 from tests.services.kafka import KafkaFactory
-from tests.services.kafka_jars import kafka_jars
+from tests.services.kafka_tools import run_kafka_tools
 from tests.waiting import wait_until
 
 _PAGE = (Path(__file__).parents[3] / "docs" / "operations" / "erasure.md").read_text("utf-8")
-_TOOLS = {
-    "kafka-get-offsets.sh": "GetOffsetShell",
-    "kafka-delete-records.sh": "DeleteRecordsCommand",
-}
 _PROMPT_DELETION = {"log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0"}
 _NAME = b'{"name": "Erika"}'
 _LATER_MS = 1_700_007_200_000  # two hours after the other events
@@ -37,16 +31,6 @@ def _with_name(site: Site) -> set[str]:
     spans = read_offset_ranges(settings, {name: one.partitions for name, one in found.items()})
     records = read_messages(settings, spans)
     return {at[0] for at, one in records if "Erika" in str((one.value(), one.headers()))}
-
-
-def _run_tools(script: str, shop: Shop) -> None:
-    for name, tool in _TOOLS.items():
-        java = f"exec java -cp '{kafka_jars()}/*' org.apache.kafka.tools.{tool}"
-        (shop.folder / name).write_text(f'#!/bin/sh\n{java} "$@"\n')
-        (shop.folder / name).chmod(0o755)
-    path = f"{shop.folder}{os.pathsep}{os.environ['PATH']}"
-    env = {**os.environ, "PATH": path, "BROKERS": shop.bootstrap_servers}
-    subprocess.run(["bash", "-eo", "pipefail", "-c", script], cwd=shop.folder, env=env, check=True)
 
 
 def _roll_segments(shop: Shop, topic: str) -> Callable[[], bool]:
@@ -100,7 +84,7 @@ def test_nothing_is_left_of_a_name_and_verify_agrees(
             is_on_disk = _roll_segments(shop, "shop.red")
             publish(("other", 2), at_ms=_LATER_MS)
             assert is_on_disk()
-            _run_tools("".join(tools), shop)
+            run_kafka_tools("".join(tools), shop.folder, servers)
             for line in commands.replace("names:customer_names", TARGET).splitlines():
                 site.run(*shlex.split(line)[1:])
 
