@@ -220,13 +220,13 @@ def seal(state: CliState, journal: str | None, accepted: tuple[str, ...], *, yes
 @click.option(
     "--by-number",
     is_flag=True,
-    help="Match events by sequence number alone, for journals whose rows were rewritten.",
+    help="Match events by sequence number or event id alone, whatever their rows now hold.",
 )
 @click.option(
     "--if-unknown",
     type=click.Choice(["skip", "publish"]),
-    help="Decide about events whose records retention may have deleted, and about rows that may "
-    "predate start: now.",
+    help="Decide about events that may be published already, whose order in a compacted topic is "
+    "unknown, or that may predate start: now.",
 )
 @click.option(
     "--drop-events",

@@ -1,9 +1,8 @@
 """``bridge replay``."""
 
 import json
-from dataclasses import asdict
 from datetime import UTC, datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -11,6 +10,9 @@ from bridge.cli.options import dry_run_option, journal_option, json_option
 from bridge.cli.progress import StepProgress
 from bridge.cli.signals import DeferredInterrupt
 from bridge.cli.state import CliState, pass_state
+
+if TYPE_CHECKING:
+    from bridge.ops.reanchor.report import IfUnknown
 
 __all__ = ["replay"]
 
@@ -20,11 +22,6 @@ _RESULTS = {
     "dry_run": "would send {left} events to {topic}; nothing was changed",
     "done": "sent {sent} events to {topic}",
     "stopped": "stopped after {sent} events to {topic}; another run will not repeat them",
-}
-_LEFT_OUT = {
-    "already_sent": "events that the topic has already",
-    "parked": "parked events; see `bridge dlq list`",
-    "unavailable": "rows whose order is unknown, or that were deleted meanwhile",
 }
 
 
@@ -40,11 +37,26 @@ def _unix_ms(value: str) -> int:
 @click.option("--until", "until_ms", type=_unix_ms, metavar="TIME", help="Only before this time.")
 @click.option("--key", "keys", multiple=True, metavar="PID", help="Only this entity; repeatable.")
 @click.option("--tag", "tags", multiple=True, metavar="TAG", help="Only this tag; repeatable.")
+@click.option("--include-sent", is_flag=True, help="Also send the rows that a poller has marked.")
+@click.option(
+    "--if-unknown",
+    type=click.Choice(["skip", "publish"]),
+    help="Decide about rows whose order or identity is unknown; publish takes the table's order.",
+)
 @dry_run_option("Count the events and change nothing.")
 @json_option
 @pass_state
 def replay(
-    state: CliState, /, journal: str | None, to: str, *, dry_run: bool, as_json: bool, **only: Any
+    state: CliState,
+    /,
+    journal: str | None,
+    to: str,
+    *,
+    include_sent: bool,
+    if_unknown: "IfUnknown | None",
+    dry_run: bool,
+    as_json: bool,
+    **only: Any,
 ) -> None:
     """Send a journal's events again, to another topic.
 
@@ -53,14 +65,15 @@ def replay(
     """
     from bridge.kafka.acl.errors import AclError
     from bridge.ops.context import JournalContext
-    from bridge.ops.replay.command import EventFilter, Replay
+    from bridge.ops.replay.command import Replay
+    from bridge.ops.replay.selection import EventFilter
     from bridge.relay.process.memory_tuning import tune_gc, tune_relay
 
     selection = EventFilter(**only)
     if not selection.times_ms:
         raise click.UsageError("--since must be before --until")
     context = JournalContext(state.config, state.journal(journal))
-    command = Replay(context, to, selection)
+    command = Replay(context, to, selection, includes_marked=include_sent, if_unknown=if_unknown)
     result = "stopped"
     interrupt = DeferredInterrupt()
 
@@ -77,8 +90,9 @@ def replay(
     except AclError as e:
         raise AclError(e.what, f"grant the ACLs that `bridge acls --replay-to {to}` prints") from e
     finally:
-        counts = asdict(command.counts)
-        shown = {"journal": context.name, "topic": to, "result": result, **counts}
-        lines = [_RESULTS[result].format(**shown, left=command.counts.to_send)]
-        lines += [f"  left out: {counts[k]} {what}" for k, what in _LEFT_OUT.items() if counts[k]]
+        counts, has_finished = command.counts, result != "stopped"
+        shown = {"journal": context.name, "topic": to, "result": result}
+        shown |= counts.as_dict(has_finished=has_finished)
+        lines = [_RESULTS[result].format(**shown, left=counts.to_send)]
+        lines += [f"  {remark}" for remark in counts.remarks(has_finished=has_finished)]
         click.echo(json.dumps(shown, indent=2) if as_json else "\n".join(lines))

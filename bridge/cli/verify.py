@@ -136,13 +136,13 @@ def _once(
         click.echo(json.dumps(report.as_dict(), ensure_ascii=False, indent=2))
     else:
         click.echo(report_text(report))
-        if receipts and report.compared:
+        if receipts and report.paired:
             click.echo("receipts written: `bridge status` counts any rows that still stay")
     if report.unproven:
         click.echo(
             f"{report.unproven} rows of compacted topics got no receipt, because they may be newer "
             "than their key's record. Stop the relays and run `bridge cursors reanchor`, which "
-            "publishes the newer ones and lets the clean-up delete all of them",
+            "asks for your decision with --if-unknown, and lets the clean-up delete all of them",
             err=True,
         )
     return report.clean

@@ -249,7 +249,8 @@ class KafkaShardFactory:
         limits = config.relay.page_limits
         rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
         if shard == 0 and self._step is None:
-            rows = StartCheckedJournal(rows, config, journal)
+            check_topics = partial(output.catalog.check, (), fresh=True)
+            rows = StartCheckedJournal(rows, config, journal, check_topics)
         if can_be_cleaned(config.journals[journal]):
             rows = FilterRecorder(rows, config, journal, shard)
         receipts = self._receipts(rows, shard)

@@ -1,5 +1,6 @@
 """Detect a cursor that does not begin where the configured ``start`` says."""
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from bridge.config import Config
@@ -12,6 +13,7 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.start import RecordsStart, StartRecord
 from bridge.journals.registry import open_installer
 from bridge.logs import get_logger
+from bridge.relay.backfill_order import backfill_order_problem
 
 __all__ = ["StartCheckedJournal", "ignored_start", "require_first_cursor"]
 
@@ -52,10 +54,22 @@ def ignored_start(config: Config, name: str, cursor: Cursor) -> IgnoredStart | N
     return IgnoredStart(what, f"set `start: now` if no consumer needs them. Otherwise {remedy}")
 
 
-def require_first_cursor(config: Config, name: str) -> None:
-    """Raise `OperatorError` if a first cursor needs a decision that only a re-anchor can take."""
-    if not config.journals[name].capabilities.reads_log:
-        return
+def require_first_cursor(
+    config: Config, name: str, check_topics: Callable[[], object] = lambda: None
+) -> None:
+    """Raise `OperatorError` if a first cursor needs a decision that only a re-anchor can take.
+
+    Args:
+        check_topics: raises if the topics rule out a first start, which a re-anchor does not check.
+    """
+    if config.journals[name].capabilities.reads_log:
+        _require_whole_log(config, name)
+    if problem := backfill_order_problem(config, name):
+        check_topics()
+        raise problem
+
+
+def _require_whole_log(config: Config, name: str) -> None:
     record = _record(config, name)
     if record.unread_gap:
         why = f"a part of the log that no relay has read is lost, because {record.unread_gap}"
@@ -78,8 +92,11 @@ def _record(config: Config, name: str) -> StartRecord:
 class StartCheckedJournal(ForwardingReader):
     """Wraps the reader of shard 0, whose cursor is the first, and applies both checks."""
 
-    def __init__(self, journal: JournalReader, config: Config, name: str) -> None:
+    def __init__(
+        self, journal: JournalReader, config: Config, name: str, check_topics: Callable[[], object]
+    ) -> None:
         super().__init__(journal)
+        self._check_topics = check_topics
         self._config = config
         self._name = name
         self._has_compared = False
@@ -87,7 +104,7 @@ class StartCheckedJournal(ForwardingReader):
     def attach(self, cursor: Cursor | None) -> Attached:
         attached = self._reader.attach(cursor)
         if cursor is None:
-            require_first_cursor(self._config, self._name)
+            require_first_cursor(self._config, self._name, self._check_topics)
         elif not self._has_compared:
             if ignored := ignored_start(self._config, self._name, cursor):
                 _log.warning("start_ignored", what=ignored.what, hint=ignored.hint)

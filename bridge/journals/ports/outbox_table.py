@@ -72,10 +72,10 @@ class OutboxTable(Protocol):
     def has_had_cursor(self) -> bool:
         """Return whether a relay has committed a cursor for this installation."""
 
-    def events(self, limits: EventLimits) -> Iterator[Sequence[JournalRow]]:
-        """Yield pages of the unmarked rows of a table that is read from a log, oldest first.
+    def events(self, limits: EventLimits, *, marked: bool) -> Iterator[Sequence[JournalRow]]:
+        """Yield pages of the rows with, or without, the `sent` mark, in the backfill's order.
 
-        Their sequence numbers are 0. A sort key is the row's rising id or time, or else 0.
+        Their sequence numbers are 0.
         """
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:

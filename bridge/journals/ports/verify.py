@@ -77,11 +77,13 @@ class SourceEvent(SourceRow):
         tags_known: False if the tags could not be read, so that the event may be in any topic.
         event_id: in place of a sequence number, if the relay numbers the events of a log.
         digest: with `event_id`, the key under which `bridge_before` would list the row.
+        rising_id: with `event_id`, the row's `columns.id`.
     """
 
     content: RowContent | None = None
     event_id: str | None = None
     digest: str | None = None
+    rising_id: int | None = None
     tags_known = True
 
 

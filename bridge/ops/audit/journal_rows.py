@@ -1,10 +1,11 @@
 """Read a whole journal with the relay's own reader."""
 
 import time
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 
-from bridge.core.model.cursor import Cursor
+from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, Page
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest
@@ -13,7 +14,7 @@ from bridge.layouts import reference
 from bridge.logs import get_logger
 from bridge.ops.context import JournalContext
 
-__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "rows_from"]
+__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "rows_from", "slowest_of"]
 
 _log = get_logger("bridge.relay")
 
@@ -32,6 +33,13 @@ def rows_from(
         for page in all_pages(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
             is_backfill = isinstance(page.window, BackfillPosition)
             yield from ((row, is_backfill) for row in page.rows)
+
+
+def slowest_of(context: JournalContext, cursors: Sequence[Cursor]) -> Cursor:
+    """Return the one of at least one cursor after which all unpublished rows lie."""
+    if context.journal.capabilities.numbers_events:
+        return min(cursors, key=lambda cursor: last_number(cursor.position))
+    return furthest_behind(cursors) or cursors[0]
 
 
 def all_pages(

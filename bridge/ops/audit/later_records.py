@@ -10,12 +10,11 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import groupby, islice
 
-from bridge.core.model.cursor import Cursor, furthest_behind
-from bridge.core.model.numbering import last_number
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
 from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, rows_from
+from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, rows_from, slowest_of
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import TopicRecord, read_records
@@ -122,9 +121,7 @@ class _LaterRecords(TempDatabase):
         if self._start is not None:
             return self._start
         cursors = [one.cursor for one in self._context.cursors()]
-        if self._context.journal.capabilities.numbers_events:
-            return min(cursors, key=lambda cursor: last_number(cursor.position), default=None)
-        return furthest_behind(cursors)
+        return slowest_of(self._context, cursors) if cursors else None
 
     def _add_published(self) -> None:
         """Add the relay's records above the spans, and all dead letters."""

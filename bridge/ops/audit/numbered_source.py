@@ -9,15 +9,16 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 
+from bridge.core.compare.answer import Answer
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import persistence_id_text
-from bridge.envelope.cut_over import event_id_digest
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, VerifySource, source_event
 from bridge.journals.shared.verify.digests import RowContent
-from bridge.ops.audit.event_numbers import EventIdentity, EventNumbers
-from bridge.ops.audit.journal_rows import rows_from
+from bridge.ops.audit.event_facts import event_id_facts
+from bridge.ops.audit.event_numbers import EventNumbers
+from bridge.ops.audit.journal_rows import rows_from, slowest_of
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import journal_topics
 from bridge.ops.context import JournalContext
@@ -27,6 +28,7 @@ __all__ = ["NumberedSource"]
 _TABLES = """
 CREATE TABLE rows (pid BLOB, event_id TEXT, event TEXT);
 CREATE INDEX rows_by_entity ON rows (pid);
+CREATE TABLE uncertain (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 """
 _UNKNOWN = -(2**62)
 """A row without a number gets this one minus its rowid, which no record has."""
@@ -87,6 +89,11 @@ class NumberedSource(TempDatabase):
         [(event_id,)] = self._rows(query, (_UNKNOWN - sequence_nr,))
         return str(event_id)
 
+    def is_uncertain(self, persistence_id: bytes, sequence_nr: int) -> bool:
+        """Return whether the row that has got this number may be another event with its id."""
+        query = "SELECT 1 FROM uncertain WHERE pid = ? AND seq = ?"
+        return bool(self._rows(query, (persistence_id, sequence_nr)))
+
     def close(self) -> None:
         self._numbers.close()
         super().close()
@@ -97,31 +104,31 @@ class NumberedSource(TempDatabase):
             return True
         cursors = [one.cursor for one in context.cursors()]
         if cursors:
-            slowest = min(cursors, key=lambda cursor: last_number(cursor.position))
+            slowest = slowest_of(context, cursors)
             self._numbers.add_rows(row for row, _ in rows_from(context, slowest))
             self._numbers.add_published(journal_topics(context))
         return bool(cursors)
 
     def _numbered(self, rowid: int, pid: bytes, event_id: str, packed: str) -> SourceEvent:
-        tags, state, content, digest = _unpacked(packed)
-        payload, time_ms = (content.payload, content.time_ms) if content else (None, None)
-        number = self._numbers.number_of(
-            EventIdentity(pid, event_id_digest(event_id.encode()), payload), tags or (), time_ms
-        )
+        tags, state, content, digest, rising_id = json.loads(packed)
+        tags = None if tags is None else tuple(tags)
+        content = content and RowContent(*content)
+        facts = event_id_facts(event_id)
+        if content:
+            facts = facts._replace(**content._asdict())
+        answer, number, _ = self._numbers.match(pid, facts, tags or ())
+        if answer is Answer.UNKNOWN:
+            self._rows("INSERT OR IGNORE INTO uncertain VALUES (?, ?)", (pid, number))
         if number is not None:
             state = RowState.EXPECTED if number <= self._published else RowState.PENDING
         elif state == RowState.EXPECTED and not self._has_started:
             state = RowState.PENDING
         key = persistence_id_text(pid), _UNKNOWN - rowid if number is None else number
         row = source_event(key, tags, state, content)
-        row.digest = digest
+        row.digest, row.rising_id = digest, rising_id
         return row
 
 
 def _packed(row: SourceEvent) -> str:
-    return json.dumps([row.tags if row.tags_known else None, row.state, row.content, row.digest])
-
-
-def _unpacked(packed: str) -> tuple[tuple[str, ...] | None, int, RowContent | None, str]:
-    tags, state, content, digest = json.loads(packed)
-    return None if tags is None else tuple(tags), state, content and RowContent(*content), digest
+    tags = row.tags if row.tags_known else None
+    return json.dumps([tags, row.state, row.content, row.digest, row.rising_id])

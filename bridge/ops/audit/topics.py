@@ -8,7 +8,6 @@ from confluent_kafka import KafkaError, KafkaException, Message
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
-from bridge.envelope.digest import content_digest
 from bridge.envelope.headers import FORMAT_HEADER
 from bridge.envelope.user_headers import own_headers
 from bridge.errors import UnavailableError
@@ -45,8 +44,7 @@ class TopicRecord(NamedTuple):
         key: the persistence id in UTF-8; the record's key if a relay did not write it.
         sequence_nr: None if a relay did not write the record; `problem` then says why.
         late: 1 if the record is marked as breaking its entity's order.
-        content: see :func:`bridge.envelope.digest.content_digest`; 0 unless requested.
-        parts: the content as `verify` compares it; None unless requested.
+        parts: the digests of its content, and its time; None unless requested.
         other_key: the record's key, if its format does not use the persistence id.
         event_id: the digest of the header ``id``, if a Debezium connector or another source wrote
             the record; of a relay's record, that of the header that was requested.
@@ -60,7 +58,6 @@ class TopicRecord(NamedTuple):
     sequence_nr: int | None
     late: int
     problem: str | None
-    content: int = 0
     parts: RecordContent | None = None
     other_key: bytes | None = None
     event_id: int | None = None
@@ -73,7 +70,6 @@ def read_records(
     wants: Callable[[str, int, bytes | None], bool] | None = None,
     progress: ProgressCallback = no_progress,
     *,
-    contents: bool = False,
     parts: bool = False,
     id_header: str | None = None,
     source: bytes | None = None,
@@ -82,13 +78,12 @@ def read_records(
 
     Args:
         wants: filters by topic, partition and key; None accepts all.
-        contents, parts: whether to fill these fields of the records.
+        parts: whether to fill that field of the records.
         id_header, source: see `record_of`.
     """
     for at, message in read_messages(settings, spans, progress):
         if wants is None or wants(at[0], at[1], message.key()):
-            record = record_of(message, at, source, id_header, parts=parts)
-            yield _with_content(record, message) if contents else record
+            yield record_of(message, at, source, id_header, parts=parts)
 
 
 def read_messages(
@@ -156,7 +151,7 @@ def record_of(
     content = record_content(message.value(), headers) if parts else None
     other_key = None if key == pid else key
     own_id = event_id_digest(headers.get(id_header) or b"") if id_header else None
-    return TopicRecord(*at, pid, number, late, problem, 0, content, other_key, own_id)
+    return TopicRecord(*at, pid, number, late, problem, content, other_key, own_id)
 
 
 def _foreign(
@@ -164,11 +159,6 @@ def _foreign(
 ) -> TopicRecord:
     event_id = event_id_digest(headers[ID_HEADER] or b"") if ID_HEADER in headers else None
     return TopicRecord(*at, key, None, 0, why, event_id=event_id, is_foreign=True)
-
-
-def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
-    headers = own_headers(dict(headers_of(message)))
-    return record._replace(content=content_digest(message.value(), headers))
 
 
 def _number(

@@ -1,19 +1,23 @@
-"""Find the events that a compacted topic lacks because a later event has superseded them.
+"""Decide which of the events that a compacted topic lacks may be published.
 
-Publishing one again would put an older state after a newer one. For each key, the *anchor* is the
-last event of the journal that has a record. If the key has no record, it is the last tombstone,
-which Kafka may have removed. Only the events after the anchor are missing. If the journal lacks the
-row of the key's last record, numbers or times decide.
+A missing record proves nothing there: a later event may have superseded it, and publishing it again
+would put an older state after a newer one. So each event is compared with its key's *anchor*, the
+row of the key's last record. If the key has no record, the anchor is its last tombstone, which
+Kafka may have removed. If the record's row is gone, the event is compared with the record.
+
+The key must end on its last event. If nothing shows which one that is, the key is *in doubt*.
 """
 
-from collections.abc import Iterator
-from enum import Enum, auto
+from collections.abc import Iterator, Sequence
 from itertools import groupby
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.order import OrderFacts, is_later
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.retention import CLOCK_SKEW_MS, Retention
+from bridge.ops.audit.retention import Retention
+from bridge.ops.audit.row_order import RowOrder
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.tombstones import Tombstones
 from bridge.ops.context import JournalContext
@@ -23,35 +27,34 @@ __all__ = ["SupersededEvents"]
 
 _TABLES = """
 CREATE TABLE events (
-  topic TEXT, pid BLOB, rank INTEGER, seq INTEGER, time INTEGER, is_listed INTEGER,
-  has_record INTEGER, is_tombstone INTEGER);
+  topic TEXT, pid BLOB, rank INTEGER, seq INTEGER, time INTEGER,
+  has_record INTEGER, record_nr INTEGER, is_tombstone INTEGER,
+  order_nr INTEGER, predates_init INTEGER, rising_id INTEGER, order_time INTEGER);
 CREATE TABLE doubtful (
   topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (topic, pid, seq)) WITHOUT ROWID;
 """
-_NEWEST_FIRST = "ORDER BY topic DESC, pid DESC, rank DESC"
-_ANCHOR = f"""
-SELECT * FROM events WHERE topic = ? AND pid = ? AND (has_record OR is_tombstone AND ?)
-{_NEWEST_FIRST} LIMIT 1
-"""
+_ADD = "INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_WITHOUT_RECORD = "SELECT * FROM events WHERE NOT has_record ORDER BY topic, pid, rank"
+_OF_KEY = "SELECT * FROM events WHERE topic = ? AND pid = ?"
+_LAST_RECORDED = f"{_OF_KEY} AND has_record ORDER BY record_nr DESC, rank DESC LIMIT 1"
+_LAST_TOMBSTONE = f"{_OF_KEY} AND is_tombstone ORDER BY rank DESC LIMIT 1"
 
 
 class _Event(NamedTuple):
+    """An event of a compacted topic.
+
+    Attributes:
+        rank: its place in the order of publishing, which for listed rows is the table's order.
+        time_ms: also that of its commit or its copy, if the table has no time column.
+    """
+
     topic: str
     persistence_id: bytes
     rank: int
     sequence_nr: int
     time_ms: int | None
-    is_listed: bool  # from the table, and not from a log
     has_record: bool
-    is_tombstone: bool
-
-
-class _Age(Enum):
-    """Of an event, compared with the state that its topic has."""
-
-    OLDER = auto()
-    NEWER = auto()
-    UNKNOWN = auto()
+    order: OrderFacts
 
 
 class SupersededEvents(TempDatabase):
@@ -59,16 +62,16 @@ class SupersededEvents(TempDatabase):
 
     Args:
         keeps_numbers: each row has the number under which it was, or would have been, published.
+        trusts_table: the operator accepts the table's order for the keys in doubt.
     """
 
-    def __init__(self, context: JournalContext, *, keeps_numbers: bool) -> None:
+    def __init__(self, context: JournalContext, *, keeps_numbers: bool, trusts_table: bool) -> None:
         super().__init__(_TABLES)
         self._keeps_numbers = keeps_numbers
+        self._trusts_table = trusts_table
         self._tombstones = Tombstones(context)
+        self._row_order = RowOrder(context)
         self._reads_log = context.journal.capabilities.reads_log
-        # There, rows with the same time are read in the order of a key that may be random.
-        is_by_key = context.journal.database == "mysql" and not context.journal.effective_layout.id
-        self._has_ties = is_by_key and not keeps_numbers
         self._added = 0
 
     def add(
@@ -76,22 +79,21 @@ class SupersededEvents(TempDatabase):
         topic: str,
         row: JournalRow,
         time_ms: int | None,
+        order: OrderFacts,
         *,
-        is_backfill: bool,
         has_record: bool,
+        record_nr: int | None,
     ) -> None:
-        """Add an event of a compacted topic."""
+        """Add an event of a compacted topic; `record_nr` is the number of a relay's record."""
         self._added += 1
-        pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
-        rank = number if self._keeps_numbers else self._added
-        is_listed = is_backfill or not self._reads_log
-        event = topic, pid, rank, number, time_ms, is_listed, has_record, row in self._tombstones
-        self._rows("INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?)", event)
+        rank = row.sequence_nr if self._keeps_numbers else self._added
+        event = topic, persistence_id_bytes(row.persistence_id), rank, row.sequence_nr, time_ms
+        self._rows(_ADD, (*event, has_record, record_nr, row in self._tombstones, *order))
 
     def decide(self, index: TopicIndex, placement: Placement, retention: Retention) -> None:
-        """Make the index count the superseded events as present."""
+        """Make the index count the events that must not be published as present."""
         self._rows("CREATE INDEX by_key ON events (topic, pid, rank)")
-        for (topic, pid), events in groupby(self._without_record(), lambda event: event[:2]):
+        for (topic, pid), events in groupby(self._events(_WITHOUT_RECORD), lambda event: event[:2]):
             last = index.last_record(pid, topic)
             # After retention, a consumer may hold a state that an unpublished tombstone deletes.
             may_have_state = (
@@ -99,40 +101,81 @@ class SupersededEvents(TempDatabase):
                 or index.has_foreign_key(topic, placement.key(topic, pid))
                 or retention.suspects(topic, pid, None, None)
             )
-            anchors = map(_Event._make, self._rows(_ANCHOR, (topic, pid, not may_have_state)))
-            anchor = next(anchors, None)
-            for event in events:
-                age = self._by_anchor(event, anchor) if anchor else self._by_record(event, last)
-                key = topic, pid, event.sequence_nr
-                if age is _Age.OLDER:
-                    index.skip([key])
-                elif age is _Age.UNKNOWN:
-                    self._rows("INSERT OR IGNORE INTO doubtful VALUES (?, ?, ?)", key)
+            anchor = next(self._events(_LAST_RECORDED, topic, pid), None)
+            if anchor is None and not may_have_state:
+                anchor = next(self._events(_LAST_TOMBSTONE, topic, pid), None)
+            left_out = self._left_out(list(events), anchor, last)
+            index.skip((topic, pid, event.sequence_nr) for event in left_out)
 
     def is_doubtful(self, topic: str, pid: bytes, sequence_nr: int) -> bool:
-        """Return whether nothing shows if an event is older or newer than its key's record."""
+        """Return whether an event has no record, and its key is in doubt."""
         query = "SELECT 1 FROM doubtful WHERE (topic, pid, seq) = (?, ?, ?)"
         return bool(self._added and self._rows(query, (topic, pid, sequence_nr)))
 
-    def _without_record(self) -> Iterator[_Event]:
-        query = f"SELECT * FROM events WHERE NOT has_record {_NEWEST_FIRST}"
-        return map(_Event._make, self._select(query))
+    def _left_out(
+        self, events: Sequence[_Event], anchor: _Event | None, last: LastRecord | None
+    ) -> list[_Event]:
+        """Return those of a key's events that are not to be published, and note any doubt."""
+        is_new = {
+            event: self._follows_anchor(event, anchor) if anchor else self._follows(event, last)
+            for event in events
+        }
+        candidates = [event for event in events if is_new[event] is not Answer.NO]
+        if not candidates or (is_new[candidates[-1]] is Answer.YES and _ends_for_sure(candidates)):
+            # The last event supersedes the others, so one that may be a duplicate is not needed.
+            return [event for event in events if is_new[event] is not Answer.YES]
 
-    def _by_anchor(self, event: _Event, anchor: _Event) -> _Age:
-        is_tie = self._has_ties and event.time_ms == anchor.time_ms and event != anchor
-        if is_tie and event.is_listed and anchor.is_listed:
-            return _Age.UNKNOWN
-        return _Age.NEWER if event.rank > anchor.rank else _Age.OLDER
+        keys = ((event.topic, event.persistence_id, event.sequence_nr) for event in candidates)
+        self._insert("INSERT OR IGNORE INTO doubtful VALUES (?, ?, ?)", keys)
+        if not self._trusts_table:
+            return list(events)
+        return [
+            event
+            for event in events
+            if is_new[event] is Answer.NO or (anchor is not None and event.rank <= anchor.rank)
+        ]
 
-    def _by_record(self, event: _Event, last: LastRecord | None) -> _Age:
+    def _follows_anchor(self, event: _Event, anchor: _Event) -> Answer:
+        if event == anchor:
+            return Answer.NO
+        # A record's number tells. A tombstone without a record may never have been published.
+        if self._keeps_numbers and anchor.has_record:
+            return is_later(OrderFacts(event.sequence_nr), OrderFacts(anchor.sequence_nr))
+        return is_later(event.order, anchor.order)
+
+    def _follows(self, event: _Event, last: LastRecord | None) -> Answer:
         """Compare with a record whose row was deleted, or lost in a restore."""
         if last is None:
-            return _Age.NEWER
-        if event.sequence_nr > last.sequence_nr if self._keeps_numbers else not event.is_listed:
-            return _Age.NEWER
+            return Answer.YES
+        if not self._keeps_numbers:
+            if self._is_newly_numbered(event, last):
+                return Answer.YES
+            return is_later(OrderFacts(time_ms=event.time_ms), OrderFacts(time_ms=last.time_ms))
+        if event.sequence_nr > last.sequence_nr:
+            return Answer.YES
+        # A restore has handed out lower numbers again. An event from after it has a later time.
         if event.time_ms is None or last.time_ms is None:
-            return _Age.UNKNOWN
-        if event.time_ms > last.time_ms:  # with a lower number, it was written after a restore
-            return _Age.NEWER
-        is_clear = self._keeps_numbers or event.time_ms < last.time_ms - CLOCK_SKEW_MS
-        return _Age.OLDER if is_clear else _Age.UNKNOWN
+            return Answer.UNKNOWN
+        return Answer.of(event.time_ms > last.time_ms)
+
+    def _is_newly_numbered(self, event: _Event, last: LastRecord) -> bool:
+        """Return whether the log or the trigger has numbered an event after a record."""
+        if self._reads_log:
+            return not event.order.predates_init
+        return (
+            is_later(event.order, self._row_order.of_number(last.sequence_nr, None)) is Answer.YES
+        )
+
+    def _events(self, query: str, *values: object) -> Iterator[_Event]:
+        return map(_event, self._select(query, values))
+
+
+def _event(columns: tuple[Any, ...]) -> _Event:
+    topic, pid, rank, number, time_ms, has_record, _record_nr, _is_tombstone, *order = columns
+    return _Event(topic, pid, rank, number, time_ms, has_record, OrderFacts(*order))
+
+
+def _ends_for_sure(events: Sequence[_Event]) -> bool:
+    """Return whether the last of these events is known to be later than all the others."""
+    *earlier, last = events
+    return all(is_later(last.order, event.order) is Answer.YES for event in earlier)

@@ -1,10 +1,13 @@
 """Compare a restored journal with its topics."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TextIO
 
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.order import OrderFacts
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
@@ -18,11 +21,11 @@ from bridge.journals.shared.restores.witness import (
     new_token,
 )
 from bridge.journals.shared.trigger.renumbering import RenumberedSource, renumbered
-from bridge.journals.shared.verify.digests import payload_digest
 from bridge.logs import get_logger
 from bridge.ops.audit.event_numbers import EventNumbers
 from bridge.ops.audit.journal_rows import id_column, rows_from
 from bridge.ops.audit.losses import known_losses
+from bridge.ops.audit.row_order import RowOrder
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_records
 from bridge.ops.context import JournalContext
@@ -53,7 +56,7 @@ def compare_with_topics(
 
     Args:
         start: the position from which events belong in the topics.
-        by_number: match events by sequence number alone, ignoring their content.
+        by_number: match events by sequence number or event id alone, ignoring their content.
         report: receives each difference as a line of JSON.
         cursors: the current cursors; none if they are lost.
         if_unknown: the decision for events that have no record, but may have been published.
@@ -66,7 +69,7 @@ def compare_with_topics(
     journal, skips_unknown = context.journal, if_unknown != "publish"
     topics = read_topic_state(context, start, cursors)
     with ExitStack() as files:
-        index = files.enter_context(_index_records(context, topics, by_number=by_number))
+        index = files.enter_context(_index_records(context, topics, skips_unknown))
         trigger = trigger_history(
             context, start, topics, cursors, by_payload=by_number, keeps_uncertain=skips_unknown
         )
@@ -85,6 +88,7 @@ def compare_with_topics(
             context.names,
             topics.ledger,
             by_number=by_number,
+            matched_up_to=trigger.matched_up_to,
             id_column=id_column(context),
             renumbered=numbers,
             zone=journal.effective_layout.timezone,
@@ -98,16 +102,11 @@ def compare_with_topics(
         return diff
 
 
-def _index_records(context: JournalContext, topics: TopicState, *, by_number: bool) -> TopicIndex:
+def _index_records(context: JournalContext, topics: TopicState, skips_unknown: bool) -> TopicIndex:
     _log.info("reading_topics", records=sum(end - at for at, end in topics.spans.values()))
-    records = read_records(
-        context.brokers.settings,
-        topics.spans,
-        contents=not by_number,
-        parts=context.journal.effective_layout.timestamp is None or bool(context.names.compacted),
-        source=context.source if topics.cut_over else None,
-    )
-    return TopicIndex(records)
+    source = context.source if topics.cut_over else None
+    records = read_records(context.brokers.settings, topics.spans, parts=True, source=source)
+    return TopicIndex(records, unknown_is_same=skips_unknown)
 
 
 def _connector_events(
@@ -124,11 +123,25 @@ def _connector_events(
             yield event.topic, event.event_id
 
 
+def _events(row: JournalRow, topics: Iterable[str]) -> Iterator[tuple[str, bytes, int]]:
+    pid = persistence_id_bytes(row.persistence_id)
+    return ((topic, pid, row.sequence_nr) for topic in topics)
+
+
 class _ComparedRow(NamedTuple):
+    """A row, and the records that it lacks.
+
+    Attributes:
+        time_ms: None if the row only has the time at which it was read.
+        is_uncertain: it may or may not be an event of the trigger's earlier installation.
+    """
+
     row: JournalRow
     is_backfill: bool
     time_ms: int | None
+    order: OrderFacts
     missing: MissingRecords
+    is_uncertain: bool
 
 
 @dataclass
@@ -163,6 +176,10 @@ class TopicDiff:
             return True
         return self.findings.count(Difference.LOST) > 0 and not self.matched
 
+    def has_records(self) -> bool:
+        """Return whether the topics hold any record of a relay."""
+        return self._index.has_records()
+
     def lost(self) -> Iterator[LostRecord]:
         """Return the records whose events the journal has lost, by entity and sequence number."""
         return self._index.lost()
@@ -186,80 +203,116 @@ class TopicDiff:
         self.losses = known_losses(self._context, self.topics.ledger)
 
     def _read_journal(self, start: Cursor) -> None:
+        if self._numbers is not None:
+            rows = rows_from(self._context, start)
+            self._numbers.add_rows(row for row, is_backfill in rows if not is_backfill)
         keeps_numbers = self._numbers is None and not self.trigger.is_renumbered
-        with SupersededEvents(self._context, keeps_numbers=keeps_numbers) as superseded:
+        with SupersededEvents(
+            self._context, keeps_numbers=keeps_numbers, trusts_table=not self._skips_unknown
+        ) as superseded:
             if self._context.names.compacted:
                 self._find_superseded(start, superseded)
-            for row, is_backfill, time_ms, missing in self._compared_rows(start):
-                if missing.topics and is_backfill and self._has_unknown_age(row):
-                    self._add_unknown(row, missing.topics, Difference.UNKNOWN_AGE)
-                elif missing.topics:
-                    self._add_missing(row, missing, time_ms, superseded)
+            for compared in self._compared_rows(start):
+                self._report(compared, superseded)
 
     def _find_superseded(self, start: Cursor, superseded: SupersededEvents) -> None:
         names = self._context.names
-        for row, is_backfill, time_ms, missing in self._compared_rows(start):
+        for row, _, time_ms, order, missing, _ in self._compared_rows(start):
             for topic in filter(names.is_compacted, names.of_tags(row.tags)):
-                has_record = topic not in missing.topics
-                superseded.add(topic, row, time_ms, is_backfill=is_backfill, has_record=has_record)
+                counts_as_published = topic in missing.unknown and self._skips_unknown
+                has_record = topic not in missing.topics or counts_as_published
+                record_nr = self.row_filter.published_number(row, topic, time_ms)
+                superseded.add(
+                    topic, row, time_ms, order, has_record=has_record, record_nr=record_nr
+                )
         superseded.decide(self._index, self.topics.placement, self.topics.retention)
 
     def _compared_rows(self, start: Cursor) -> Iterator[_ComparedRow]:
         """Yield the rows that are neither parked nor discarded."""
-        names = self._context.names
-        renumbering = self.trigger.renumbering
-        has_time_column = self._context.journal.effective_layout.timestamp is not None
-        # A later installation's copy of an existing row has the time of `bridge init`.
-        copied = self._context.journal.install == "outbox"
-        copied = copied and not self.trigger.is_renumbered
+        renumbering, row_order = self.trigger.renumbering, RowOrder(self._context)
         for stored, is_backfill in rows_from(self._context, start):
             row = renumbered(stored, renumbering) if renumbering else stored
-            # Without a time column, a copy has the time of its insert, other rows that of the read.
-            is_timed = has_time_column or (copied and not is_backfill)
-            if not is_timed:
-                pid = persistence_id_bytes(row.persistence_id)
-                payload = int.from_bytes(payload_digest(row.payload)[:8], signed=True)
-                for topic in names.of_tags(row.tags):
-                    self._index.match_by_payload(pid, topic, row.sequence_nr, payload)
-            missing, time_ms = self.row_filter.missing(row), row.timestamp_ms if is_timed else None
+            time_ms = row.timestamp_ms if self._is_timed(is_backfill=is_backfill) else None
+            is_logged = self._is_logged_too(row, time_ms) if is_backfill else Answer.NO
+            if is_logged is Answer.YES:
+                self._index.confirm(_events(row, self._context.names.of_tags(row.tags)))
+                continue
+            missing = self._missing(row, time_ms)
+            if is_logged is Answer.UNKNOWN:
+                missing = missing._replace(unknown=missing.topics)
             if not (self.row_filter.is_parked(row) or self.row_filter.was_discarded(row)):
-                yield _ComparedRow(row, is_backfill, time_ms, missing)
+                order = row_order.of_row(stored, is_backfill=is_backfill)
+                is_uncertain = stored.sequence_nr in self.trigger.uncertain
+                yield _ComparedRow(row, is_backfill, time_ms, order, missing, is_uncertain)
+
+    def _is_timed(self, *, is_backfill: bool) -> bool:
+        """Return whether a row has the time that its record has, and not that of the read."""
+        journal = self._context.journal
+        if journal.effective_layout.timestamp is not None:
+            return True
+        # An event of the log has the time of its commit. A copy has that of its insert, unless a
+        # later installation has made it.
+        has_copy = journal.install == "outbox" and not self.trigger.is_renumbered
+        return (has_copy or self._numbers is not None) and not is_backfill
+
+    def _is_logged_too(self, row: JournalRow, time_ms: int | None) -> Answer:
+        """Return whether a row of the backfill is also read from the log.
+
+        `bridge init` leaves out the rows that the log has, but finds them by their payloads. So a
+        row that was rewritten since its insert is in both.
+        """
+        if self._numbers is None:
+            return Answer.NO
+        pid, facts = persistence_id_bytes(row.persistence_id), self._numbers.facts_of(row, time_ms)
+        logged = self._numbers.match_logged(pid, facts)
+        return logged.answer if logged.is_rewritten else Answer.NO
+
+    def _missing(self, row: JournalRow, time_ms: int | None) -> MissingRecords:
+        """Look a row up, and make sure that the filter finds the same records when it publishes."""
+        missing = self.row_filter.missing(row, is_timed=time_ms is not None)
+        if time_ms is None or missing.rewritten:
+            topics = self._context.names.of_tags(row.tags)
+            self._index.confirm(_events(row, (t for t in topics if t not in missing.topics)))
+        return missing
+
+    def _report(self, compared: _ComparedRow, superseded: SupersededEvents) -> None:
+        """Report a row under one kind of difference for each of its topics."""
+        row, missing = compared.row, compared.missing
+        pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
+        all_topics = self._context.names.of_tags(row.tags)
+        kinds: defaultdict[Difference, list[str]] = defaultdict(list)
+        for topic in all_topics:
+            if compared.is_uncertain or topic in missing.unknown:
+                kinds[Difference.UNKNOWN_ID].append(topic)
+            elif superseded.is_doubtful(topic, pid, number):
+                kinds[Difference.UNKNOWN_ORDER].append(topic)
+            elif topic in missing.rewritten:
+                kinds[Difference.REWRITTEN].append(topic)
+            elif topic in missing.topics:
+                kinds[self._kind_of_missing(compared, topic)].append(topic)
+        if Difference.REPLACED in kinds:  # it is published once, to all the topics that lack it
+            kinds.pop(Difference.MISSING, None)
+        for kind, topics in kinds.items():
+            self.findings.add_row(row, topics, kind)
+            if kind.is_unknown and self._skips_unknown:
+                self._index.skip(_events(row, topics))
+
+    def _kind_of_missing(self, compared: _ComparedRow, topic: str) -> Difference:
+        row = compared.row
+        if compared.is_backfill and self._has_unknown_age(row):
+            return Difference.UNKNOWN_AGE
+        if topic in compared.missing.others:
+            return Difference.REPLACED
+        pid = persistence_id_bytes(row.persistence_id)
+        if self._may_have_expired(topic, pid, row.sequence_nr, compared.time_ms):
+            return Difference.UNKNOWN
+        return Difference.MISSING
 
     def _has_unknown_age(self, row: JournalRow) -> bool:
         if self._numbers is None or self._unknown_age is None:
             return False
-        return self._numbers.identity_of(row) in self._unknown_age
-
-    def _add_unknown(self, row: JournalRow, topics: Sequence[str], kind: Difference) -> None:
-        self.findings.add_unknown(row, topics, kind)
-        if self._skips_unknown:
-            pid = persistence_id_bytes(row.persistence_id)
-            self._index.skip((topic, pid, row.sequence_nr) for topic in topics)
-
-    def _add_missing(
-        self,
-        row: JournalRow,
-        missing: MissingRecords,
-        time_ms: int | None,
-        superseded: SupersededEvents,
-    ) -> None:
-        pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
-        if doubtful := [t for t in missing.topics if superseded.is_doubtful(t, pid, number)]:
-            self._add_unknown(row, doubtful, Difference.UNKNOWN_ORDER)
-        topics = [topic for topic in missing.topics if topic not in doubtful]
-        if equal := [topic for topic in topics if self._equals_record(row, topic, time_ms)]:
-            self._add_unknown(row, equal, Difference.UNKNOWN_ID)
-        topics = [topic for topic in topics if topic not in equal]
-        absent = (topic for topic in topics if topic not in missing.others)
-        unknown = [topic for topic in absent if self._may_have_expired(topic, pid, number, time_ms)]
-        if unknown:
-            self._add_unknown(row, unknown, Difference.UNKNOWN)
-        if certain := tuple(topic for topic in topics if topic not in unknown):
-            self.findings.add_missing(row, missing._replace(topics=certain))
-
-    def _equals_record(self, row: JournalRow, topic: str, time_ms: int | None) -> bool:
-        numbers = self._numbers
-        return numbers is not None and numbers.equals_record_without_id(row, topic, time_ms)
+        event_id = self._numbers.id_facts_of(row).id
+        return self._unknown_age.has(persistence_id_bytes(row.persistence_id), event_id)
 
     def _may_have_expired(self, topic: str, pid: bytes, number: int, time_ms: int | None) -> bool:
         if not self.topics.retention.deleted:

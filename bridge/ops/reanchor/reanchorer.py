@@ -17,7 +17,7 @@ from bridge.envelope.lost_events import LostEvent, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
-from bridge.journals.ports.start import RelistsRows
+from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff, compare_with_topics
@@ -46,10 +46,11 @@ _WITHOUT_TRIGGER = (
 )
 _UNDECIDED = {
     Difference.UNKNOWN_ID: (
-        "rows have the key and payload of a record from an earlier installation, but no event id "
-        "shows whether they are the same events",
-        "add `--if-unknown skip` if the relay had published them, which loses a new event that "
-        "equals an earlier one, or `--if-unknown publish`, which publishes them all again",
+        "rows may be the events of published records, or new ones: they have a record's id or "
+        "its content, but neither a UUID nor a time shows that they are the same",
+        "add `--if-unknown skip` if the relay had published them, as is usual after their payloads "
+        "were migrated or redacted, or `--if-unknown publish` if they are new, as after the ids "
+        "have restarted; `--dry-run --report FILE` lists them",
     ),
     Difference.UNKNOWN_AGE: (
         "rows have no record, and may predate `start: now`: they have no id or time above those at "
@@ -59,11 +60,12 @@ _UNDECIDED = {
         "ones; `--dry-run --report FILE` lists them",
     ),
     Difference.UNKNOWN_ORDER: (
-        "rows have no record in their compacted topic, and nothing shows whether they are older or "
-        "newer than their key's record",
-        "add `--if-unknown publish` if the table has only unpublished rows of those keys. "
-        "Otherwise add `--if-unknown skip`, and let the application write each key's current state "
-        "again; `--dry-run --report FILE` lists the keys",
+        "rows have no record in their compacted topic, and nothing shows which event of their key "
+        "is the last: they have no rising id, and no times more than 5 s apart",
+        "add `--if-unknown skip`, which leaves those keys as they are, or `--if-unknown publish`, "
+        "which trusts the table's order and may end a key on an older state. Then let the "
+        "application write each key's current state again; `--dry-run --report FILE` lists the "
+        "keys",
     ),
     Difference.UNKNOWN: (
         "events have no record, but the topics' first records were deleted, so it is unknown "
@@ -80,7 +82,7 @@ class Reanchorer(CursorReset):
     """Compares a journal with its topics, publishes the missing events and rewrites the cursors.
 
     Args:
-        by_number: match events by sequence number alone, ignoring their content.
+        by_number: match events by sequence number or event id alone, ignoring their content.
         report: receives each difference as a line of JSON.
         if_unknown: the decision for events that have no record, but may have been published.
         drop_events: go on without events that only a transaction log has held.
@@ -138,7 +140,7 @@ class Reanchorer(CursorReset):
                 or_marked=self._or_marked,
             )
         for kind, (what, hint) in _UNDECIDED.items():
-            if self._if_unknown is None and (count := self._count_unknown(kind)):
+            if self._if_unknown is None and (count := self.findings.count(kind)):
                 problem = f"journal {self._context.name}: {count} {what}"
                 raise OperatorError(problem, hint, code="reanchor-refused")
 
@@ -192,7 +194,7 @@ class Reanchorer(CursorReset):
     def _unseen(self) -> list[str]:
         """Describe the events that this re-anchoring cannot read."""
         unseen = [*self._log_loss.lines(), *self._marked_rows]
-        if self._context.journal.capabilities.numbers_events:
+        if self._context.journal.capabilities.numbers_events and not self._is_first_start():
             unseen = unseen or [_NOT_RECOVERED]
         if self._comparison.trigger.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
@@ -212,11 +214,14 @@ class Reanchorer(CursorReset):
 
     def _skips_rows(self) -> bool:
         """Return whether the operator has decided to skip rows that may be unpublished."""
-        return self._if_unknown == "skip" and any(map(self._count_unknown, _UNDECIDED))
+        return self._if_unknown == "skip" and any(map(self.findings.count, _UNDECIDED))
 
-    def _count_unknown(self, kind: Difference) -> int:
-        of_trigger = self._comparison.trigger.uncertain if kind is Difference.UNKNOWN_ID else 0
-        return self.findings.count(kind) + of_trigger
+    def _is_first_start(self) -> bool:
+        """Return whether nothing was published yet, so that the log has lost no unread event."""
+        if self._cursors or self._comparison.has_records():
+            return False
+        installer = self._context.open_installer()
+        return isinstance(installer, RecordsStart) and not installer.start_record().has_run
 
     def _newly_lost(self) -> Iterator[LostEvent]:
         """Yield the lost events that no earlier re-anchoring has reported."""

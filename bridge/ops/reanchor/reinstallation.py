@@ -1,40 +1,46 @@
 """Recognize the events of an earlier installation among those that a new trigger has numbered.
 
-A record need not carry its row's id, so events are matched by key, payload, type and time, and by
-the event id if both sides have one. Equal events of one key are matched in their order.
+A trigger's record need not carry its row's id, so events are also matched by their content. Equal
+events of one key are matched in their order.
 """
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
+from itertools import chain
 from typing import NamedTuple
 
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.identity import ROUNDING_MS, IdKind, RowFacts, is_rewritten, is_same_event
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
-from bridge.envelope.cut_over import CutOver, event_id_digest
-from bridge.envelope.digest import RowDigests, stored_digests
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
 from bridge.journals.shared.trigger.renumbering import Renumbering
-from bridge.ops.audit.journal_rows import event_id_of, id_column, id_header, rows_from
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import read_records
+from bridge.ops.audit.event_numbers import KNOWN_EVENTS, EventNumbers, KnownEvent, Source
+from bridge.ops.audit.journal_rows import id_column, rows_from
 from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_state import TopicState
 
 __all__ = ["TriggerHistory", "trigger_history"]
 
-_TABLES = """
-CREATE TABLE known (pid BLOB, digest INTEGER, id INTEGER, number INTEGER, is_letter INTEGER);
-CREATE INDEX known_event ON known (pid, digest, id, number);
-CREATE INDEX known_number ON known (pid, number);
-CREATE TABLE matched (stored INTEGER PRIMARY KEY, published INTEGER);
-"""
-_ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?)"
-_NO_ID = event_id_digest(b"")
-_KNOWN = "FROM known WHERE pid = ? AND digest IS ? AND is_letter >= ?"
-_ANY_ID = f"SELECT number, false, is_letter {_KNOWN} ORDER BY id, number LIMIT 1"
-_WITH_ID = f"SELECT number, id != {_NO_ID}, is_letter {_KNOWN} AND id = ? ORDER BY number LIMIT 1"
+_TABLES = (
+    "CREATE INDEX known_number ON known (pid, number)",
+    "CREATE INDEX known_payload ON known (pid, payload, number)",
+    "CREATE INDEX known_time ON known (pid, time)",
+    "CREATE TABLE matched (stored INTEGER PRIMARY KEY, published INTEGER, is_certain INTEGER)",
+    """CREATE TABLE unmatched (
+      stored INTEGER, pid BLOB, previous INTEGER,
+      id_kind TEXT, id INTEGER, payload INTEGER, type INTEGER, time INTEGER, shift INTEGER)""",
+)
+_BY_ID = f"{KNOWN_EVENTS} WHERE pid = ? AND id = ? ORDER BY number"
+# The row or the record has no event id. A cut-over's events have only that, so they are left out.
+_WITHOUT_ID = f"""{KNOWN_EVENTS} WHERE pid = ?1 AND (id IS NULL OR ?2 IS NULL)
+  AND time BETWEEN ?3 AND ?4"""
+_BY_PAYLOAD = f"{_WITHOUT_ID} AND payload IS ?5 ORDER BY number LIMIT 1"
+_REMAINING = f"{_WITHOUT_ID} AND number > ?5 ORDER BY number LIMIT 1"
+_MATCHED = "SELECT stored, published FROM matched WHERE is_certain OR ? ORDER BY stored"
 
 
 class TriggerHistory(NamedTuple):
@@ -42,15 +48,21 @@ class TriggerHistory(NamedTuple):
 
     Attributes:
         is_reinstalled: those events came from an earlier installation.
-        is_renumbered: the trigger's numbers are not the published ones.
+        matched_up_to: None if the trigger's numbers are the published ones. Otherwise the rows up
+            to this number are events of an earlier installation.
         renumbering: to be stored before the cursors are reset, if none is stored yet.
         uncertain: see `EarlierEvents`.
     """
 
     is_reinstalled: bool
-    is_renumbered: bool
+    matched_up_to: int | None = None
     renumbering: Renumbering | None = None
-    uncertain: int = 0
+    uncertain: IdRanges = NO_IDS
+
+    @property
+    def is_renumbered(self) -> bool:
+        """Whether the trigger's numbers are not the published ones."""
+        return self.matched_up_to is not None
 
 
 def trigger_history(
@@ -63,21 +75,22 @@ def trigger_history(
     keeps_uncertain: bool,
 ) -> TriggerHistory:
     """Detect an earlier installation, and give the rows the numbers that it has published."""
-    is_renumbered = renumbering_of(context.config, context.name) is not None
+    stored = renumbering_of(context.config, context.name)
     is_unread = _is_unread(context)
-    if is_renumbered or not is_unread:
-        return TriggerHistory(is_unread, is_renumbered)
+    if stored is not None or not is_unread:
+        return TriggerHistory(is_unread, stored.offset if stored else None)
     if trigger_numbers_events(context.config, context.name):
         may_have_run = bool(cursors) or topics.named is not None
         with EarlierEvents(context, by_payload=by_payload) as earlier:
-            if earlier.add_published(topics.facts, topics.cut_over) or may_have_run:
+            earlier.add_published(topics.facts)
+            if earlier.highest_number() or may_have_run:
                 rows = (row for row, _ in rows_from(context, start.cursor))
                 with start.refusing_unproven():
                     numbers = earlier.renumbering(rows, keeps_uncertain=keeps_uncertain)
-                return TriggerHistory(True, True, numbers, earlier.uncertain)
+                return TriggerHistory(True, numbers.offset, numbers, earlier.uncertain)
     with closing(context.open_health()) as health:
         is_other = any(health.identity_problem(cursor.identity) for cursor in cursors)
-    return TriggerHistory(is_other, is_renumbered=False)
+    return TriggerHistory(is_other)
 
 
 def _is_unread(context: JournalContext) -> bool:
@@ -88,102 +101,99 @@ def _is_unread(context: JournalContext) -> bool:
         return not state.is_registered()
 
 
-class EarlierEvents(TempDatabase):
-    """An on-disk index of the published and parked events, by their content.
+class EarlierEvents(EventNumbers):
+    """Matches each row with at most one published or parked event, and the other way round.
 
     Args:
-        by_payload: ignore type and time, because the columns that supply them have changed.
+        by_payload: ignore type and time, because the columns that supply them have changed. A row
+            that has an event's id is then that event, whatever its payload.
 
     Attributes:
-        uncertain: the number of rows that only key and payload tie to a record.
+        uncertain: the trigger's numbers of the rows that may or may not be an earlier event.
     """
 
     def __init__(self, context: JournalContext, *, by_payload: bool) -> None:
-        super().__init__(_TABLES)
-        self._context = context
-        has_time = context.journal.effective_layout.timestamp is not None
-        self._contents = RowDigests() if has_time and not by_payload else None
-        self._id_column = id_column(context)
-        self.uncertain = 0
+        super().__init__(context, id_column(context))
+        self._by_payload = by_payload
+        self._has_times = self._layout.timestamp is not None and not by_payload
+        for statement in _TABLES:
+            self._rows(statement)
+        self.uncertain = NO_IDS
 
-    def add_published(self, topics: Iterable[str], cut_over: CutOver | None) -> int:
-        """Add the records and dead letters; return the highest sequence number, or 0.
-
-        Raises:
-            BridgeError: the brokers cannot be read.
-        """
-        own = self._context.source if cut_over else None
-        self._add_topics(topics, id_header(self._context), own, is_letter=False)
-        letters = [self._context.dead_letter_topic]
-        self._add_topics(letters, self._id_column, None, is_letter=True)
-        left = cut_over.events() if cut_over else ()
-        self._insert(_ADD, ((pid, None, id_, number, False) for _, pid, number, id_ in left))
+    def highest_number(self) -> int:
+        """Return the highest sequence number of the earlier events, or 0."""
         return int(self._rows("SELECT coalesce(max(number), 0) FROM known")[0][0])
 
     def renumbering(self, rows: Iterable[JournalRow], *, keeps_uncertain: bool) -> Renumbering:
-        """Match each row with at most one event, and each event with at most one row.
+        """Give each row the number of its earlier event.
 
         Args:
             keeps_uncertain: an `uncertain` row is its record's event, and not a new one.
         """
-        [(highest,)] = self._rows("SELECT coalesce(max(number), 0) FROM known")
+        # The time in microseconds also exceeds the numbers of records that retention has deleted.
+        offset = max(self.highest_number(), time.time_ns() // 1_000)
+        self._match_unchanged(rows)
+        self._match_rewritten()
+        doubtful = self._select("SELECT stored FROM matched WHERE NOT is_certain ORDER BY stored")
+        self.uncertain = IdRanges.of([stored for (stored,) in doubtful])
+        return Renumbering.of(offset, self._select(_MATCHED, (keeps_uncertain,)))
+
+    def _match_unchanged(self, rows: Iterable[JournalRow]) -> None:
+        """Match the rows that have an event's payload, and put the others aside."""
+        previous = 0
         for row in rows:
             pid = persistence_id_bytes(row.persistence_id)
-            if (found := next(self._candidates(pid, row), None)) is None:
-                continue
-            number, has_same_id, is_letter = found
-            self._rows("DELETE FROM known WHERE pid = ? AND number = ?", (pid, number))
-            is_certain = self._contents is not None or has_same_id or is_letter
-            self.uncertain += not is_certain
-            if is_certain or keeps_uncertain:
-                self._rows("INSERT OR IGNORE INTO matched VALUES (?, ?)", (row.sequence_nr, number))
-        # The time in microseconds also exceeds the numbers of records that retention has deleted.
-        offset = max(highest, time.time_ns() // 1_000)
-        return Renumbering.of(offset, self._select("SELECT * FROM matched ORDER BY stored"))
-
-    def _candidates(self, pid: bytes, row: JournalRow) -> Iterator[tuple[int, int, int]]:
-        """Yield matches, best first: the number, whether the ids agree, and if it was parked."""
-        event_id = event_id_of(row, self._id_column)
-        # A dead letter omits a large payload.
-        for payload, letters_only in ((row.payload, False), (b"", True)):
-            if (digest := self._digest(row._replace(payload=payload))) is None:
-                continue
-            key = pid, digest, letters_only
-            if event_id is None:
-                yield from self._rows(_ANY_ID, key)
+            facts = self.facts_of(row, row.timestamp_ms if self._has_times else None)
+            if self._by_payload:
+                facts = facts._replace(event_type=None)
+            candidates = self._with_payload(pid, facts)
+            if (number := self._take(row.sequence_nr, pid, facts, candidates)) is not None:
+                previous = number
             else:
-                yield from self._rows(_WITH_ID, (*key, event_id))
-                yield from self._rows(_WITH_ID, (*key, _NO_ID))
-        if event_id is not None:  # left to Debezium by a cut-over
-            yield from self._rows(_WITH_ID, (pid, None, False, event_id))
+                entry = row.sequence_nr, pid, previous, facts.id_kind.name, *facts[1:]
+                self._rows("INSERT INTO unmatched VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", entry)
 
-    def _digest(self, row: JournalRow) -> int | None:
-        return self._contents.of(row) if self._contents else stored_digests(row.payload, {})[0]
+    def _match_rewritten(self) -> None:
+        """Match the remaining rows with the remaining events."""
+        for stored, pid, previous, kind, *rest in self._select("SELECT * FROM unmatched"):
+            facts = RowFacts(IdKind[kind], *rest)
+            if self._by_payload:
+                facts = facts._replace(payload=None)
+            # Without an id or a time, any event whose row was deleted could be this row's. But old
+            # rows are deleted first, so only the events after the previous row's are candidates.
+            after = 0 if self._has_times else previous
+            by_id = self._known(_BY_ID, pid, facts.id)
+            without_id = self._known(_REMAINING, pid, facts.id, *_time_range(facts), after)
+            self._take(stored, pid, facts, chain(by_id, without_id))
 
-    def _add_topics(
-        self,
-        names: Iterable[str],
-        header: str,
-        own: bytes | None,
-        *,
-        is_letter: bool,
-    ) -> None:
-        settings, spans = self._context.brokers.settings, self._context.whole_topics(names)
-        whole = self._contents is not None
-        records = read_records(
-            settings, spans, contents=whole, parts=not whole, id_header=header, source=own
-        )
-        self._insert(
-            _ADD,
-            (
-                (
-                    one.key,
-                    one.parts[0] if one.parts else one.content,
-                    one.event_id,
-                    one.sequence_nr,
-                    is_letter,
-                )
-                for one in records
-                if one.sequence_nr is not None
-            ),
-        )
+    def _with_payload(self, pid: bytes, row: RowFacts) -> Iterator[KnownEvent]:
+        """Yield the events that have the row's payload or lack theirs; those with its id first."""
+        payloads = (row.payload, None)
+        by_id = self._known(_BY_ID, pid, row.id)
+        yield from (event for event in by_id if event.facts.payload in payloads)
+        for payload in payloads:
+            yield from self._known(_BY_PAYLOAD, pid, row.id, *_time_range(row), payload)
+
+    def _take(
+        self, stored: int, pid: bytes, row: RowFacts, candidates: Iterable[KnownEvent]
+    ) -> int | None:
+        """Give a row the number of the first candidate that it may be, and return that."""
+        for event in candidates:
+            answer = is_same_event(row, event.facts)
+            if answer is Answer.NO:
+                continue
+            # Nothing is published for a parked event, whose row stays parked under its number.
+            is_parked = event.source == Source.DEAD_LETTER and not is_rewritten(row, event.facts)
+            is_certain = answer is Answer.YES or is_parked
+            self._rows("DELETE FROM known WHERE pid = ? AND number = ?", (pid, event.number))
+            entry = stored, event.number, is_certain
+            self._rows("INSERT OR IGNORE INTO matched VALUES (?, ?, ?)", entry)
+            return event.number
+        return None
+
+
+def _time_range(row: RowFacts) -> tuple[int, int]:
+    """Return the times that a record without an event id can have."""
+    if row.time_ms is None:
+        return -(2**63), 2**63 - 1
+    return max(-(2**63), row.time_ms - ROUNDING_MS), min(2**63 - 1, row.time_ms + ROUNDING_MS)

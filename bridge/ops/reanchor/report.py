@@ -9,7 +9,6 @@ from typing import Literal, TextIO
 from bridge.core.model.parking import MAX_RUNS, Runs
 from bridge.core.model.rows import JournalRow, persistence_id_text
 from bridge.errors import OperatorError
-from bridge.ops.reanchor.filter import MissingRecords
 from bridge.ops.reanchor.topic_index import LostRecord
 
 __all__ = ["DiffReport", "Difference", "IfUnknown"]
@@ -34,15 +33,20 @@ class Difference(Enum):
         "published, marked bridge_late",
     )
     LOST = ("lost", "only in the topics: the journal has lost them, they stay there")
+    REWRITTEN = ("rewritten", "in the topics, but their payload has changed since: not published")
     UNKNOWN = (
         "unknown",
         "only in the journal, but retention may have deleted their records: see --if-unknown",
     )
     UNKNOWN_ORDER = (
         "unknown_order",
-        "only in the journal, but their compacted topic may have a later event: see --if-unknown",
+        "only in the journal, but nothing shows their key's last event in a compacted topic: see "
+        "--if-unknown",
     )
-    UNKNOWN_ID = ("unknown_id", "equal to a record that has no event id: see --if-unknown")
+    UNKNOWN_ID = (
+        "unknown_id",
+        "in the journal, and like a record that may or may not be their event: see --if-unknown",
+    )
     UNKNOWN_AGE = (
         "unknown_age",
         "only in the journal, but they may predate `start: now`: see --if-unknown",
@@ -51,6 +55,11 @@ class Difference(Enum):
     def __init__(self, key: str, meaning: str) -> None:
         self.key = key
         self.meaning = meaning
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether ``--if-unknown`` decides about these events."""
+        return self.key.startswith("unknown")
 
 
 class DiffReport:
@@ -73,17 +82,8 @@ class DiffReport:
         """Return the number of differences of a kind."""
         return self._counts[kind]
 
-    def add_missing(self, row: JournalRow, missing: MissingRecords) -> None:
-        """Add an event that its topics lack."""
-        kind = Difference.REPLACED if missing.others else Difference.MISSING
-        topics = list(missing.others or missing.topics)
-        where = ", ".join(topics)
-        self._add(kind, row.persistence_id, row.sequence_nr, where, {"topics": topics})
-
-    def add_unknown(
-        self, row: JournalRow, topics: Sequence[str], kind: Difference = Difference.UNKNOWN
-    ) -> None:
-        """Add an event that may have been published already; `kind` says why that is unknown."""
+    def add_row(self, row: JournalRow, topics: Sequence[str], kind: Difference) -> None:
+        """Add an event that differs from these topics."""
         self._add(kind, row.persistence_id, row.sequence_nr, ", ".join(topics), {"topics": topics})
 
     def add_lost(self, record: LostRecord) -> None:

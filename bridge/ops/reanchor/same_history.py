@@ -10,17 +10,19 @@ from dataclasses import replace
 from functools import partial
 
 from bridge.config import Config
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.identity import is_same_event
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import EncodedRowKey, persistence_id_text
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
+from bridge.ops.audit.event_facts import numbered_facts, record_facts, with_content
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import TopicRecord, journal_topics, read_records
 from bridge.ops.context import JournalContext
@@ -186,21 +188,21 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
         for partition, (begin, end) in spans.items()
     }
     ledger = context.ledger()
-    contents, absent = RowDigests(), dict[EncodedRowKey, TopicRecord]()
+    absent: dict[EncodedRowKey, TopicRecord] = {}
     source = context.source if context.cut_over(ledger.notes) else None
-    # Without a time column, only the trigger's copy had the record's time, and it may be purged.
-    is_untimed = context.journal.effective_layout.timestamp is None
-    settings = context.brokers.settings
-    for record in read_records(settings, tails, contents=True, parts=is_untimed, source=source):
+    layout = context.journal.effective_layout
+    for record in read_records(context.brokers.settings, tails, parts=True, source=source):
         if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
             continue
         pid, number = persistence_id_text(record.key), record.sequence_nr
         rows, _ = journal.read_entity(pid, number, number)
-        if record.parts and (time_ms := record.parts[2]) is not None:
-            rows = [row._replace(timestamp_ms=time_ms) for row in rows]
         if not rows:
             absent[record.key, number] = record
-        elif contents.of(rows[0]) != record.content:
+            continue
+        # Without a time column, only the trigger's copy had the record's time. It may be purged.
+        time_ms = rows[0].timestamp_ms if layout.timestamp else None
+        facts = with_content(numbered_facts(rows[0]), rows[0], time_ms, layout.timezone)
+        if is_same_event(facts, record_facts(record)) is not Answer.YES:
             raise _diverged(context.name, record, "has a different event with that sequence number")
     if absent:
         _require_not_lost(context, absent)

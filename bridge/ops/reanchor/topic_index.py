@@ -5,6 +5,8 @@ from enum import Enum, auto
 from itertools import groupby
 from typing import NamedTuple
 
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.identity import RecordFacts, RowFacts, is_rewritten, is_same_event
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import TopicRecord
 
@@ -15,27 +17,31 @@ _UNKNOWN, _MATCHED, _REPLACED = range(3)
 
 _TABLES = """
 CREATE TABLE found (
-  pid BLOB, topic TEXT, seq INTEGER, content INTEGER, part INTEGER, off INTEGER, state INTEGER,
-  late INTEGER, payload INTEGER, time INTEGER);
+  pid BLOB, topic TEXT, seq INTEGER, part INTEGER, off INTEGER, state INTEGER, late INTEGER,
+  payload INTEGER, type INTEGER, time INTEGER);
 CREATE TABLE foreign_keys (topic TEXT, key BLOB, PRIMARY KEY (topic, key)) WITHOUT ROWID;
 CREATE TABLE event_ids (topic TEXT, id INTEGER, PRIMARY KEY (topic, id)) WITHOUT ROWID;
 CREATE TABLE skipped (
+  topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (pid, topic, seq)) WITHOUT ROWID;
+CREATE TABLE confirmed (
   topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (pid, topic, seq)) WITHOUT ROWID;
 CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
 """
 _UPDATE_BATCH = 10_000
 
 _INDEX = "CREATE INDEX found_event ON found (pid, topic, seq)"
-_LOOKUP = "SELECT rowid, content, state FROM found WHERE pid = ? AND topic = ? AND seq = ?"
+_LOOKUP = """
+SELECT rowid, state, seq, payload, type, time FROM found WHERE pid = ? AND topic = ? AND seq = ?
+"""
 _SET_STATE = "UPDATE found SET state = ? WHERE rowid = ?"
 _IS_OVERTAKEN = """
 SELECT 1 FROM found WHERE pid = ?1 AND topic = ?2 AND seq > ?3
 UNION ALL SELECT 1 FROM skipped WHERE pid = ?1 AND topic = ?2 AND seq > ?3 LIMIT 1
 """
-_MATCH_ANY = (
-    "UPDATE found SET content = NULL WHERE pid = ? AND topic = ? AND seq = ? AND payload = ?"
-)
-_IS_SKIPPED = "SELECT 1 FROM skipped WHERE pid = ? AND topic = ? AND seq = ?"
+_IS_SETTLED = """
+SELECT 1 FROM skipped WHERE pid = ?1 AND topic = ?2 AND seq = ?3
+UNION ALL SELECT 1 FROM confirmed WHERE pid = ?1 AND topic = ?2 AND seq = ?3
+"""
 _EARLIER = "SELECT part FROM found WHERE pid = ? AND topic = ? AND seq < ? AND NOT late LIMIT 1"
 _EXPLAIN = f"""
 UPDATE found SET state = {_MATCHED} WHERE pid = ? AND topic = ? AND seq = ? AND state = {_UNKNOWN}
@@ -65,6 +71,10 @@ class Presence(Enum):
     """Whether a topic holds an event."""
 
     YES = auto()
+    REWRITTEN = auto()
+    """Yes, but the row's payload has changed since."""
+    UNKNOWN = auto()
+    """It holds a record that may be this event, or an earlier one with the same id."""
     NO = auto()
     OVERTAKEN = auto()
     """No, but it holds later events of the entity."""
@@ -95,10 +105,12 @@ class TopicIndex(TempDatabase):
     Args:
         records: all committed records of the journal's topics. Of those without a sequence
             number, only the keys and event ids are kept.
+        unknown_is_same: a record that may be a row's event does not count as lost.
     """
 
-    def __init__(self, records: Iterable[TopicRecord]) -> None:
+    def __init__(self, records: Iterable[TopicRecord], *, unknown_is_same: bool = True) -> None:
         super().__init__(_TABLES)
+        self._unknown_is_same = unknown_is_same
         self._updates: list[tuple[int, int]] = []
         for is_foreign, group in groupby(records, key=lambda r: r.sequence_nr is None):
             if is_foreign:
@@ -142,9 +154,17 @@ class TopicIndex(TempDatabase):
         """Count events as present without a record; each is topic, id and sequence number."""
         self._insert("INSERT OR IGNORE INTO skipped VALUES (?, ?, ?)", events)
 
-    def match_by_payload(self, pid: bytes, topic: str, sequence_nr: int, payload: int) -> None:
-        """Let an event's records with this payload digest match any content from now on."""
-        self._rows(_MATCH_ANY, (pid, topic, sequence_nr, payload))
+    def confirm(self, events: Iterable[tuple[str, bytes, int]]) -> None:
+        """Note events whose records were found, for a later look-up that has less evidence."""
+        self._insert("INSERT OR IGNORE INTO confirmed VALUES (?, ?, ?)", events)
+
+    def is_settled(self, pid: bytes, topic: str, sequence_nr: int) -> bool:
+        """Return whether an event was passed to `skip` or `confirm`."""
+        return bool(self._rows(_IS_SETTLED, (pid, topic, sequence_nr)))
+
+    def has_records(self) -> bool:
+        """Return whether a relay has written any of the records."""
+        return bool(self._rows("SELECT 1 FROM found LIMIT 1"))
 
     def has_record(self, pid: bytes, topic: str, sequence_nr: int) -> bool:
         """Return whether a relay's record has this sequence number."""
@@ -154,27 +174,28 @@ class TopicIndex(TempDatabase):
         """Return the partition of an earlier event of the entity that is not marked late."""
         return next((part for (part,) in self._rows(_EARLIER, (pid, topic, sequence_nr))), None)
 
-    def look_up(self, pid: bytes, topic: str, sequence_nr: int, *contents: int | None) -> Presence:
-        """Look up an event of the journal in a topic, and mark its records as matched.
+    def look_up(self, pid: bytes, topic: str, row: RowFacts) -> Presence:
+        """Look up a row by its sequence number, and note which of those records are its event."""
+        event = (pid, topic, row.id)
+        found = self._rows(_LOOKUP, event)
+        if not found:
+            return Presence.OVERTAKEN if self._rows(_IS_OVERTAKEN, event) else Presence.NO
+        records = [RecordFacts(*facts) for _, _, *facts in found]
+        answers = [is_same_event(row, record) for record in records]
+        is_certain = Answer.YES in answers
+        accepted = Answer.YES if is_certain or not self._unknown_is_same else Answer.UNKNOWN
+        for (rowid, state, *_), answer in zip(found, answers, strict=True):
+            self._set_state(rowid, state, _MATCHED if answer is accepted else _REPLACED)
+        if not is_certain:
+            return Presence.UNKNOWN if Answer.UNKNOWN in answers else Presence.OTHER
+        is_changed = all(is_rewritten(row, record) for record in records)
+        return Presence.REWRITTEN if is_changed else Presence.YES
 
-        Args:
-            contents: the event's possible digests; None if it cannot have a record.
-        """
-        event = (pid, topic, sequence_nr)
-        held = False
-        records = self._rows(_LOOKUP, event)
-        for number, found, state in records:
-            new_state = _MATCHED if found is None or found in contents else _REPLACED
-            held = held or new_state is _MATCHED
-            if new_state != state:
-                self._updates.append((new_state, number))
+    def _set_state(self, rowid: int, before: int, state: int) -> None:
+        if state != before:
+            self._updates.append((state, rowid))
         if len(self._updates) > _UPDATE_BATCH:
             self._flush_updates()
-        if held or self._rows(_IS_SKIPPED, event):
-            return Presence.YES
-        if records:
-            return Presence.OTHER
-        return Presence.OVERTAKEN if self._rows(_IS_OVERTAKEN, event) else Presence.NO
 
     def matched(self) -> int:
         """Return the number of records whose events were looked up; call it before `explain`."""
@@ -221,6 +242,6 @@ class TopicIndex(TempDatabase):
 
 
 def _row(record: TopicRecord) -> tuple[object, ...]:
-    topic, partition, offset, key, number, late, _, content, parts, *_ = record
-    payload, _, time_ms = parts or (None, None, None)
-    return key, topic, number, content, partition, offset, _UNKNOWN, late, payload, time_ms
+    content = record.parts or (None, None, None)
+    location = record.partition, record.offset
+    return record.key, record.topic, record.sequence_nr, *location, _UNKNOWN, record.late, *content

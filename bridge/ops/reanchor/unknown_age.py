@@ -2,11 +2,10 @@
 
 from contextlib import ExitStack, closing
 
-from bridge.envelope.cut_over import event_id_digest
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_verify_source
-from bridge.ops.audit.event_numbers import EventIdentity
+from bridge.ops.audit.event_facts import event_id_facts
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.context import JournalContext
 
@@ -27,12 +26,14 @@ class RowsOfUnknownAge(TempDatabase):
             on_failure.callback(self.close)
             with closing(open_verify_source(context.config, context.name, None, NoHeads)) as table:
                 rows = (
-                    (row.persistence_id, event_id_digest((row.event_id or "").encode()))
+                    (row.persistence_id, event_id_facts(row.event_id).id or 0)
                     for row in table.rows()
                     if row.state != RowState.EXPECTED
                 )
                 self._insert("INSERT OR IGNORE INTO rows VALUES (?, ?)", rows)
             on_failure.pop_all()
 
-    def __contains__(self, event: EventIdentity) -> bool:
-        return bool(self._rows("SELECT 1 FROM rows WHERE pid = ? AND id = ?", event[:2]))
+    def has(self, persistence_id: bytes, event_id: int | None) -> bool:
+        """Return whether a row of this entity has an event id with this digest."""
+        query = "SELECT 1 FROM rows WHERE pid = ? AND id = ?"
+        return bool(self._rows(query, (persistence_id, event_id or 0)))

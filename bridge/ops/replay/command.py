@@ -7,7 +7,7 @@ import re
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
 
 from bridge.core.model.rows import EncodedRowKey, JournalRow, UnreadableRow, persistence_id_bytes
@@ -17,7 +17,7 @@ from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.transactions import TransactionRecords
 from bridge.errors import ConfigError, OperatorError, SetupError
-from bridge.journals.ports.verify import RowState
+from bridge.journals.ports.verify import RowState, VerifySource
 from bridge.kafka.acl.required import replay_transactional_id
 from bridge.kafka.factory import topic_names
 from bridge.kafka.produce.choice import chosen_publisher
@@ -26,60 +26,50 @@ from bridge.ops.audit.progress import ProgressCallback, with_progress
 from bridge.ops.audit.topics import read_records
 from bridge.ops.audit.whole_journal import WholeJournal, shown_key
 from bridge.ops.context import JournalContext
-from bridge.ops.replay.logged_rows import LoggedRows
+from bridge.ops.reanchor.report import IfUnknown
+from bridge.ops.replay.deleted_events import PublishedEvents
+from bridge.ops.replay.report import ReplayCounts
+from bridge.ops.replay.selection import EventFilter, Selection
 from bridge.ops.replay.spool import RowSpool
+from bridge.ops.replay.table_rows import TableRows
 from bridge.relay.shard_factory import BATCH_BYTES
 
-__all__ = ["EventFilter", "Replay"]
+__all__ = ["Replay"]
 
 _HEADER = ("bridge_replay", "true")
-
-
-@dataclass(frozen=True, slots=True)
-class EventFilter:
-    """The conditions that an event must meet. No keys, or no tags, means any."""
-
-    since_ms: int | None = None
-    until_ms: int | None = None
-    keys: Sequence[str] = ()
-    tags: Sequence[str] = ()
-
-    @property
-    def times_ms(self) -> range:
-        """The event times that match."""
-        first = -(2**63) if self.since_ms is None else self.since_ms
-        return range(first, 2**63 if self.until_ms is None else self.until_ms)
-
-
-@dataclass(slots=True)
-class ReplayCounts:
-    """Numbers of events, as `docs/reference/json-output.md` defines them."""
-
-    selected: int = 0
-    already_sent: int = 0
-    sent: int = 0
-    parked: int = 0
-    unavailable: int = 0
-
-    @property
-    def to_send(self) -> int:
-        """The selected events that the topic lacked."""
-        return self.selected - self.already_sent
+_EXAMPLES = 5
 
 
 class Replay:
-    """One run of the command. Its `counts` are also valid after a failure."""
+    """One run of the command. Its `counts` are also valid after a failure.
 
-    def __init__(self, context: JournalContext, topic: str, selection: EventFilter) -> None:
-        _require_supported(context, selection)
+    Args:
+        includes_marked: also send the rows that a poller has marked as sent.
+        if_unknown: the decision for rows whose order or identity is unknown.
+    """
+
+    def __init__(
+        self,
+        context: JournalContext,
+        topic: str,
+        wanted: EventFilter,
+        *,
+        includes_marked: bool = False,
+        if_unknown: IfUnknown | None = None,
+    ) -> None:
+        _require_supported(context, wanted)
         _require_other_topic(context, topic)
         self._context = context
         self._topic = topic
-        self._selection = selection
+        self._wanted = wanted
+        self._includes_marked = includes_marked
+        self._if_unknown = if_unknown
+        self._selection = Selection(wanted)
         self._journal = WholeJournal(context, self._refusal)
-        self._times_ms = selection.times_ms
         self._ledger = context.ledger()
-        self._wants_tags = lru_cache(self._has_wanted_tag)
+        self._has_topic = lru_cache(context.names.routes)
+        self._doubtful_keys: list[str] = []
+        self._is_known_whole = False
         self.counts = ReplayCounts()
 
     def run(self, progress: ProgressCallback, *, dry_run: bool = False) -> None:
@@ -98,6 +88,7 @@ class Replay:
             publisher = stack.enter_context(closing(new(settings, id_, "", 0, b"")))
             self._check(publisher.open(min(BATCH_BYTES, target.max_message_bytes)))
             self._select(spool, target, progress)
+            self._require_decided()
             if schema_ids := schema_ids_of(config, context.name, read_only=True):
                 stack.callback(schema_ids.close)
             # The room for the relay's last headers takes the replay's header.
@@ -114,13 +105,16 @@ class Replay:
         self, spool: RowSpool, target: TopicFacts | None, progress: ProgressCallback
     ) -> None:
         context = self._context
-        done = 0
+        published, done = PublishedEvents(context, self._wanted), 0
         for rows in self._pages(spool, progress):
             spool.add(rows, self._selects)
             done += len(rows)
             progress(f"reading {context.name}", done, 0)
         self.counts.selected, unread = spool.finish()
-        self.counts.unavailable += unread
+        self.counts.unreadable += unread
+        self.counts.unmatched_keys = self._selection.unmatched_keys()
+        self.counts.unmatched_tags = self._selection.unmatched_tags()
+        self._count_deleted(spool, published, progress)
         spans = context.whole_topics([self._topic])
         settings = context.brokers.settings
         records = read_records(settings, spans, progress=progress, source=context.source)
@@ -131,41 +125,83 @@ class Replay:
             why = f"the topic lacks event {shown_key(key)}, but has a later one of that key"
             raise self._refusal(why, "replay to a new topic, so that the key's order is kept")
 
+    def _count_deleted(
+        self, spool: RowSpool, published: PublishedEvents, progress: ProgressCallback
+    ) -> None:
+        if not self._is_known_whole:
+            self.counts.deleted = spool.count_without_row(published.keys(progress))
+        deletes_rows = self.counts.deleted > 0 or self._context.journal.delete_after_ms is not None
+        self.counts.may_lack_more = deletes_rows and published.may_lack_events
+
+    def _require_decided(self) -> None:
+        unknown = self.counts.unknown_order + self.counts.unknown_id
+        if unknown and self._if_unknown is None:
+            raise self._refusal(
+                f"the order or identity of {unknown} rows is unknown, as of the keys "
+                f"{self._doubtful_keys}",
+                "add `--if-unknown publish`, which sends them in the backfill's order and may so "
+                "reorder a key's events, or `--if-unknown skip`, which leaves them out",
+            )
+
     def _pages(self, spool: RowSpool, progress: ProgressCallback) -> Iterator[Sequence[JournalRow]]:
-        context = self._context
-        keys = set(self._selection.keys)
+        context, keys = self._context, self._wanted.keys
         if context.journal.capabilities.numbers_events:
-            self._journal.cursor(0)  # refuses a journal without one
-            with LoggedRows(context) as table:
-                table.load(self._topic, keys, progress)
-                yield from table.pages()
-                self.counts.unavailable += table.unordered
+            yield from self._table_pages(spool, progress)
             return
         if keys or not self._journal.scan_is_complete():
             spool.limit_to(with_progress(self._keys(), progress, f"listing {context.name}", 0))
+        if context.journal.effective_layout.sent:
+            yield from self._table_pages(spool, progress)
         yield from (rows for rows, _ in self._journal.pages(spool.unread(), scan=not keys))
 
+    def _table_pages(
+        self, spool: RowSpool, progress: ProgressCallback
+    ) -> Iterator[Sequence[JournalRow]]:
+        """Yield the rows that only the table has, and count those that are left out."""
+        self._journal.cursor(0)  # refuses a journal without one
+        sends_unknown, counts = self._if_unknown == "publish", self.counts
+        with TableRows(
+            self._context,
+            self._selection,
+            includes_marked=self._includes_marked,
+            sends_unknown=sends_unknown,
+        ) as table:
+            table.load(self._topic, progress)
+            for rows in table.pages():
+                spool.expect(rows)
+                yield rows
+            counts.marked_sent = table.count("marked_sent")
+            counts.repeated = table.count_repeated()
+            if not sends_unknown:
+                counts.unknown_order = table.count("unknown_order")
+                counts.unknown_id = table.count("unknown_id")
+                self._doubtful_keys = table.doubtful_keys(_EXAMPLES)
+                spool.leave_out(table.keys_of_unknown_ids())
+
     def _keys(self) -> Iterator[EncodedRowKey]:
-        wanted = list(map(persistence_id_bytes, self._selection.keys))
-        has_order = self._context.journal.capabilities.has_commit_order
+        wanted = list(map(persistence_id_bytes, self._wanted.keys))
+        journal = self._context.journal
+        has_order = journal.capabilities.has_commit_order
         with closing(self._journal.open_source(0)[1]) as source:
             for row in source.rows_of(wanted) if wanted else source.rows():
                 if row.state in (RowState.NOT_COPIED, RowState.UNIDENTIFIED):
-                    self.counts.unavailable += 1
+                    self.counts.unreadable += 1
                 elif has_order or row.state != RowState.PENDING:  # it may follow a hole
                     yield row.persistence_id, row.sequence_nr
-
-    def _has_wanted_tag(self, tags: tuple[str, ...]) -> bool:
-        wanted = self._selection.tags
-        return self._context.names.routes(tags) and (not wanted or any(t in tags for t in wanted))
+            # This spares a replay of a few entities the reading of all topics.
+            if wanted and journal.effective_layout.sequence_nr:
+                self._is_known_whole = not _has_deleted_events(source, wanted)
 
     def _selects(self, row: JournalRow) -> bool:
         ledger = self._ledger
+        if not self._selection.matches(row):
+            return False
         may_have_any_tag = type(row) is UnreadableRow and not row.tags_known
-        is_wanted = may_have_any_tag or self._wants_tags(row.tags)
-        if not is_wanted or row.timestamp_ms not in self._times_ms:
+        if not (may_have_any_tag or self._has_topic(row.tags)):
+            self.counts.without_topic += 1
             return False
         if ledger.discarded and row[:2] in ledger.discarded:
+            self.counts.discarded += 1
             return False
         for entity in ledger.entities_of(row.persistence_id) if ledger.entities else ():
             if row.sequence_nr >= entity.first and entity.aggregate_type in (None, *row.tags):
@@ -181,7 +217,7 @@ class Replay:
     ) -> Iterator[Encoded[OutboundRecord]]:
         """Encode for the events' own topics, but with the target's partitions and limits."""
         topics = dict.fromkeys(encoder.topics_of(rows), target)
-        preferred = set(map(self._context.names.of_tag, self._selection.tags))
+        preferred = set(map(self._context.names.of_tag, self._wanted.tags))
         for one in encoder.encode_page(rows, topics, time.time_ns() // 1_000_000):
             if isinstance(one, EncodedBlock) and isinstance(one.records, LazyRecords):
                 records = one.records.redirected(target.name, _HEADER)
@@ -206,7 +242,15 @@ class Replay:
         return OperatorError(what, hint, code="command-refused")
 
 
-def _require_supported(context: JournalContext, selection: EventFilter) -> None:
+def _has_deleted_events(source: VerifySource, entities: Sequence[bytes]) -> bool:
+    """Return whether an event store may have deleted some events of these entities."""
+    first = dict.fromkeys(entities, 2**63)
+    for row in source.rows_of(entities):
+        first[row.persistence_id] = min(row.sequence_nr, first.get(row.persistence_id, 2**63))
+    return max(first.values()) > 1
+
+
+def _require_supported(context: JournalContext, wanted: EventFilter) -> None:
     journal = context.journal
     if journal.message_prefix:
         raise SetupError(
@@ -215,7 +259,7 @@ def _require_supported(context: JournalContext, selection: EventFilter) -> None:
             code="unsupported",
         )
     lacks_times = journal.capabilities.has_commit_order and not journal.effective_layout.timestamp
-    if lacks_times and (selection.since_ms is not None or selection.until_ms is not None):
+    if lacks_times and wanted.limits_times:
         raise ConfigError(f"journal {context.name} has no time column", "omit --since and --until")
 
 

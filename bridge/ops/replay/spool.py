@@ -23,6 +23,7 @@ PRAGMA cache_size = -1024;
 CREATE TABLE chunks (id INTEGER PRIMARY KEY, rows BLOB);
 CREATE TABLE seen (pid BLOB, seq INTEGER, number INTEGER);
 CREATE TABLE events (pid BLOB, seq INTEGER, number INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
+CREATE TABLE published (pid BLOB, seq INTEGER);
 CREATE TABLE sent (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 """
 _UNREAD = f"FROM (SELECT pid, seq FROM seen GROUP BY pid, seq HAVING min(number) = {_LISTED})"
@@ -54,11 +55,20 @@ class RowSpool(TempDatabase):
         self._is_listed = True
         self._note((*key, _LISTED) for key in keys)
 
+    def expect(self, rows: Sequence[JournalRow]) -> None:
+        """Add rows to those of `limit_to`, if that was called."""
+        if self._is_listed:
+            self.limit_to((persistence_id_bytes(row[0]), row[1]) for row in rows)
+
+    def leave_out(self, keys: Iterable[EncodedRowKey]) -> None:
+        """Note that these events have rows, whether or not `add` selects them."""
+        self._note((*key, _LEFT_OUT) for key in keys)
+
     def add(self, rows: Sequence[JournalRow], selects: Callable[[JournalRow], bool]) -> None:
         """Store the selected rows. Of two with the same key, the first counts."""
         kept = list(filter(selects, rows))
-        if self._is_listed and len(kept) < len(rows):
-            self._note((persistence_id_bytes(row[0]), row[1], _LEFT_OUT) for row in rows)
+        if len(kept) < len(rows):
+            self.leave_out((persistence_id_bytes(row[0]), row[1]) for row in rows)
         numbered = enumerate(kept, self._chunks * _CHUNK_ROWS)
         self._note((persistence_id_bytes(row[0]), row[1], number) for number, row in numbered)
         for at in range(0, len(kept), _CHUNK_ROWS):
@@ -76,6 +86,11 @@ class RowSpool(TempDatabase):
         """Return the numbers of selected events, and of expected rows that were not added."""
         self._rows(_SELECT, (self._is_listed,))
         return self._count("FROM events"), self._count(_UNREAD) if self._is_listed else 0
+
+    def count_without_row(self, published: Iterable[EncodedRowKey]) -> int:
+        """Count the distinct events among these that were neither expected nor read."""
+        self._insert("INSERT INTO published VALUES (?, ?)", published)
+        return self._count("FROM (SELECT * FROM published EXCEPT SELECT pid, seq FROM seen)")
 
     def drop(self, sent: Iterable[EncodedRowKey], *, with_earlier: bool) -> int:
         """Remove these events, and if asked their entities' earlier ones; return how many."""

@@ -58,8 +58,8 @@ class Absences:
         event = (topic, row.persistence_id, row.sequence_nr)
         if self._was_left_to_connector(event):
             return FindingKind.BEFORE_CUT_OVER, None
-        if self._compaction and (superseded := self._compaction.explain(topic, row)):
-            return superseded
+        if self._compaction and (kind := self._compaction.explain(topic, row)):
+            return kind, None
         suspects = [] if event in self._never_expired else self._suspects(topic, row)
         if len(suspects) == 1:
             self._expired[at := suspects[0]] += 1

@@ -7,8 +7,10 @@ is a tombstone or precedes one: Kafka removes a tombstone last.
 from collections.abc import Callable, Iterable
 from functools import cached_property, lru_cache
 
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.order import OrderFacts, is_later
 from bridge.journals.registry import renumbering_of
-from bridge.ops.audit.retention import CLOCK_SKEW_MS
+from bridge.ops.audit.row_order import RowOrder
 from bridge.ops.audit.tombstones import Tombstones
 from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.context import JournalContext
@@ -16,10 +18,7 @@ from bridge.ops.verify.merge import ExpectedRecord
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.spill import Newest, Spill
 
-__all__ = ["PRESUMED", "Compaction"]
-
-PRESUMED = "presumably: no number or time shows that it is older than its key's record"
-"""The detail of a finding that is no difference, but too weak for the clean-up to delete a row."""
+__all__ = ["Compaction"]
 
 
 class Compaction:
@@ -39,43 +38,45 @@ class Compaction:
         self._tombstones = Tombstones(context).digests
         self._newest = lru_cache(1)(self._find_newest)
 
-    def explain(self, topic: str, row: ExpectedRecord) -> tuple[FindingKind, str | None] | None:
-        """Return the kind and detail of the row's finding, unless its record should be there."""
+    def explain(self, topic: str, row: ExpectedRecord) -> FindingKind | None:
+        """Return the kind of the row's finding, unless its record should be there."""
         if not self._is_compacted(topic):
             return None
-        if newest := self._newest(row.topic, row.persistence_id):
-            if self._is_not_after(row, newest):
-                return FindingKind.SUPERSEDED, None
-            if self._may_be_before(row, newest):
-                return FindingKind.SUPERSEDED, PRESUMED
-        has_later = (topic, row.persistence_id) in self._keys_since
-        return (FindingKind.SUPERSEDED, None) if has_later else None
+        is_newer = self._is_newer(row)
+        if is_newer is Answer.NO or (topic, row.persistence_id) in self._keys_since:
+            return FindingKind.SUPERSEDED
+        return FindingKind.UNKNOWN_ORDER if is_newer is Answer.UNKNOWN else None
+
+    def _is_newer(self, row: ExpectedRecord) -> Answer:
+        """Return whether a row is later than the state that its topic has."""
+        pid = row.persistence_id
+        if (newest := self._newest(row.topic, pid)) is None:
+            return Answer.YES
+        if row.sequence_nr == newest.sequence_nr:  # it is the tombstone
+            return Answer.NO
+        own = self._order(pid, row.sequence_nr, row.time_ms)
+        return is_later(own, self._order(pid, newest.sequence_nr, newest.time_ms))
 
     def _find_newest(self, topic: int, pid: bytes) -> Newest | None:
         spill = self._spill
-        return spill.newest_record(topic, pid) or spill.newest_row(topic, pid, self._tombstones)
+        if record := spill.newest_record(topic, pid):
+            return record
+        by_number = not self._context.journal.capabilities.numbers_events
+        return spill.newest_row(topic, pid, self._tombstones, by_number=by_number)
 
-    def _is_not_after(self, row: ExpectedRecord, newest: Newest) -> bool:
-        if self._rows_have_numbers:
-            return row.sequence_nr <= newest.sequence_nr
-        if row.time_ms is None or newest.time_ms is None:
-            return False
-        return row.time_ms <= newest.time_ms
-
-    def _may_be_before(self, row: ExpectedRecord, newest: Newest) -> bool:
-        if self._rows_have_numbers:
-            return False
-        # Writers take their times before they commit, and so not quite in order.
-        if row.time_ms is None or newest.time_ms is None:
-            return True
-        return row.time_ms <= newest.time_ms + CLOCK_SKEW_MS
+    def _order(self, pid: bytes, sequence_nr: int, time_ms: int | None) -> OrderFacts:
+        if self._context.journal.capabilities.numbers_events:
+            # Only a record shows the number that the relay gave a row.
+            return OrderFacts(rising_id=self._spill.rising_id(pid, sequence_nr), time_ms=time_ms)
+        if self._renumbered is not None:
+            return self._renumbered.of_number(sequence_nr, time_ms)
+        return OrderFacts(sequence_nr)
 
     @cached_property
-    def _rows_have_numbers(self) -> bool:
-        """Whether a row without a record shows the number under which it was published."""
+    def _renumbered(self) -> RowOrder | None:
+        """The order of a trigger's rows, if they were not all published under their numbers."""
         context = self._context
-        is_renumbered = renumbering_of(context.config, context.name) is not None
-        return not (context.journal.capabilities.numbers_events or is_renumbered)
+        return RowOrder(context) if renumbering_of(context.config, context.name) else None
 
     @cached_property
     def _keys_since(self) -> set[tuple[str, bytes | None]]:

@@ -13,8 +13,8 @@ from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.outbox_table import BLOCK_ROWS
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.context import JournalContext
-from bridge.ops.verify.compaction import PRESUMED
 from bridge.ops.verify.comparison import VerifyFinding
+from bridge.ops.verify.report import FindingKind
 from bridge.relay.clean_up_proof import add_verified
 
 __all__ = ["ReceiptWriter"]
@@ -27,7 +27,7 @@ _HAS_RECORD = "SELECT 1 FROM records WHERE topic = ? AND pid = ? AND number = ?"
 
 
 class ReceiptWriter(TempDatabase):
-    """Collects the rows of a comparison that have an equal record in each of their topics."""
+    """Collects the rows of a comparison that have their record in each of their topics."""
 
     def __init__(self, context: JournalContext, *, is_reanchored: bool = False) -> None:
         if context.journal.delete_after_ms is None:
@@ -41,14 +41,14 @@ class ReceiptWriter(TempDatabase):
         self._is_reanchored = is_reanchored
 
     def add_record(self, topic: str, persistence_id: bytes, number: int) -> None:
-        """Note a record that equals its row."""
+        """Note a record that is its row's event."""
         self._rows(
             "INSERT OR IGNORE INTO records VALUES (?, ?, ?)", (topic, persistence_id, number)
         )
 
     def add_superseded(self, topic: str, finding: VerifyFinding) -> bool:
-        """Note a row that a compacted topic has replaced; return False if that is not certain."""
-        is_certain = self._is_reanchored or finding.detail != PRESUMED
+        """Note a row that a compacted topic may have replaced; return False if that is unknown."""
+        is_certain = self._is_reanchored or finding.kind is FindingKind.SUPERSEDED
         if is_certain:
             self.add_record(topic, finding.entry.persistence_id, finding.entry.sequence_nr)
         return is_certain

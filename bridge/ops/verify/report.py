@@ -34,6 +34,11 @@ class FindingKind(Enum):
     UNIDENTIFIED = ("unidentified", False, "rows without a sequence number or a known identity")
     EXPIRED = ("expired", False, "no record, but retention may have deleted it")
     SUPERSEDED = ("superseded", False, "no record, but a later event in the compacted topic")
+    UNKNOWN_ORDER = (
+        "unknown_order",
+        False,
+        "no record, and may or may not be superseded",
+    )
     BEFORE_CUT_OVER = ("before_cut_over", False, "left to Debezium by `bridge cut-over`")
     FOREIGN = ("foreign", False, "records of an earlier publisher, or of other services")
 
@@ -100,7 +105,7 @@ class Report:
         records: the committed records in all its topics.
         compared: the records whose content matches their row.
         paired: the records that have a row, whatever their content.
-        unproven: the superseded events that got no receipt, because they may be their key's latest.
+        unproven: the events of unknown order that got no receipt.
         losses: why the topics may lack events that have no row to compare.
     """
 

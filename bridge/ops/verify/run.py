@@ -32,6 +32,7 @@ from itertools import chain
 
 from bridge.config import Config
 from bridge.core.model.partitioners import java_hash
+from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.ops.audit.later_records import read_journal_records
@@ -56,6 +57,9 @@ from bridge.ops.verify.spill import Spill
 __all__ = ["compare", "verify"]
 
 
+_MAY_BE_NEW = (
+    "it may be a new event with a reused id, which `bridge cursors reanchor --if-unknown` decides"
+)
 _LETTERS_TABLE = (
     "CREATE TABLE letters (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;"
 )
@@ -104,7 +108,7 @@ def verify(
         brokers: overrides the configured brokers.
         sample: the fraction of entities, in (0, 1]. Each call picks a random bucket.
         keys_only: do not compare payloads, types and times.
-        write_receipts: let the clean-up delete the rows that equal their records.
+        write_receipts: let the clean-up delete the rows whose records it finds.
         is_reanchored: a re-anchor has just published each key's latest event.
 
     Raises:
@@ -181,6 +185,8 @@ def compare(
             rows = with_progress(
                 selected_rows(source, selection), progress, "reading the journal", total
             )
+            if context.names.compacted:
+                rows = spill.noting_rising_ids(rows)
             spill.add_expected(comparison.expected(rows, context.names, max_tags))
             later = partial(_records_since, context, captured)
             findings = comparison.findings(source, progress)
@@ -189,11 +195,10 @@ def compare(
                 kind = FindingKind.CORRECTED if corrected else finding.kind
                 example = comparison.example(finding)
                 if isinstance(source, NumberedSource):
-                    example = _by_event_id(example, source)
+                    example = _by_event_id(_with_doubt(example, finding, source), source)
                 report.add(kind, example)
-                if receipts and kind is FindingKind.SUPERSEDED:
-                    topic = numbers.names[finding.entry.topic]
-                    report.unproven += not receipts.add_superseded(topic, finding)
+                if receipts:
+                    _note_proof(receipts, finding, example.topic, source, report)
             if receipts:
                 receipts.write(source.rows())
 
@@ -218,6 +223,32 @@ def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spi
         and dead_letters.has(*key)
         and spill.has_record(*key)
     )
+
+
+def _note_proof(
+    receipts: ReceiptWriter,
+    finding: VerifyFinding,
+    topic: str | None,
+    source: VerifySource,
+    report: Report,
+) -> None:
+    """Let the clean-up delete a row that is published, although no record equals it."""
+    if topic is None:
+        return
+    event = finding.entry.persistence_id, finding.entry.sequence_nr
+    if finding.kind in (FindingKind.SUPERSEDED, FindingKind.UNKNOWN_ORDER):
+        report.unproven += not receipts.add_superseded(topic, finding)
+    is_changed = finding.kind is FindingKind.CHANGED
+    if is_changed and isinstance(source, NumberedSource) and not source.is_uncertain(*event):
+        receipts.add_record(topic, *event)
+
+
+def _with_doubt(example: Example, finding: VerifyFinding, source: NumberedSource) -> Example:
+    """Say so if a row that differs from a record may be another event with the same id."""
+    event = finding.entry.persistence_id, finding.entry.sequence_nr
+    if finding.kind is not FindingKind.CHANGED or not source.is_uncertain(*event):
+        return example
+    return replace(example, detail=f"{example.detail}; {_MAY_BE_NEW}")
 
 
 def _by_event_id(example: Example, source: NumberedSource) -> Example:

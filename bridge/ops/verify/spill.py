@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from bridge.journals.ports.verify import Numbers
+from bridge.journals.ports.verify import Numbers, SourceEvent
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
 
@@ -25,6 +25,7 @@ CREATE TABLE doubtful AS SELECT * FROM expected;
 CREATE TABLE purged (
   pid BLOB, first INTEGER, last INTEGER, PRIMARY KEY (pid, first, last)) WITHOUT ROWID;
 CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
+CREATE TABLE rising (pid BLOB, seq INTEGER, id INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 CREATE TABLE connector (
   topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (topic, pid, seq)) WITHOUT ROWID;
 """
@@ -47,6 +48,11 @@ SELECT u.*, coalesce(u.seq < kept.kept_from, 0) OR EXISTS (
   EXISTS (SELECT 1 FROM unrouted WHERE unrouted.pid = u.pid AND unrouted.seq = u.seq)
 FROM unexplained AS u LEFT JOIN kept USING (pid)
 ORDER BY u.topic, u.pid, u.seq, u.part, u.off
+"""
+_LAST_ROW = """
+SELECT seq, time FROM expected LEFT JOIN rising USING (pid, seq)
+WHERE pid = ?1 AND topic = ?2 AND (payload IS NULL OR payload IN ({digests}))
+ORDER BY ?3 * seq DESC, rising.id DESC, time DESC LIMIT 1
 """
 _EXPECTED_VALUES = ", ".join("?" * len(ExpectedRecord._fields))
 _FOUND_VALUES = ", ".join("?" * len(FoundRecord._fields))
@@ -94,18 +100,36 @@ class Spill(TempDatabase):
 
     def newest_record(self, topic: int, persistence_id: bytes) -> Newest | None:
         """Describe an entity's records in a topic; None without any."""
-        return self._newest("found", topic, persistence_id)
-
-    def newest_row(self, topic: int, persistence_id: bytes, among: Sequence[int]) -> Newest | None:
-        """Describe its expected records whose payload is unknown, or has one of these digests."""
-        condition = f"payload IS NULL OR payload IN ({', '.join(map(str, among))})"
-        return self._newest("expected", topic, persistence_id, condition)
-
-    def _newest(self, table: str, topic: int, pid: bytes, condition: str = "1") -> Newest | None:
-        self._rows(f"CREATE INDEX IF NOT EXISTS {table}_by_event ON {table} (pid, seq)")
-        query = f"SELECT max(seq), max(time) FROM {table} WHERE pid = ? AND topic = ?"
-        [(number, time_ms)] = self._rows(f"{query} AND ({condition})", (pid, topic))
+        self._rows("CREATE INDEX IF NOT EXISTS found_by_event ON found (pid, seq)")
+        query = "SELECT max(seq), max(time) FROM found WHERE pid = ? AND topic = ?"
+        [(number, time_ms)] = self._rows(query, (persistence_id, topic))
         return None if number is None else Newest(number, time_ms)
+
+    def newest_row(
+        self, topic: int, persistence_id: bytes, among: Sequence[int], *, by_number: bool
+    ) -> Newest | None:
+        """Describe its last row whose payload is unknown, or has one of these digests.
+
+        Args:
+            by_number: the rows have sequence numbers. Otherwise their ids or times sort them.
+        """
+        self._rows("CREATE INDEX IF NOT EXISTS expected_by_event ON expected (pid, seq)")
+        query = _LAST_ROW.format(digests=", ".join(map(str, among)))
+        return next(map(Newest._make, self._rows(query, (persistence_id, topic, by_number))), None)
+
+    def noting_rising_ids(self, rows: Iterable[SourceEvent]) -> Iterator[SourceEvent]:
+        """Pass the rows through, and store their ids for `rising_id`."""
+        for row in rows:
+            if row.rising_id is not None:
+                self._rows(
+                    "INSERT OR IGNORE INTO rising VALUES (?, ?, ?)", (*row[:2], row.rising_id)
+                )
+            yield row
+
+    def rising_id(self, persistence_id: bytes, sequence_nr: int) -> int | None:
+        """Return the `columns.id` of an event's row; None if there is no such row or column."""
+        query = "SELECT id FROM rising WHERE pid = ? AND seq = ?"
+        return next((id_ for (id_,) in self._rows(query, (persistence_id, sequence_nr))), None)
 
     def first_number_after(self, time_ms: int) -> int | None:
         """Return the lowest sequence number among the records of events after a time."""

@@ -31,12 +31,17 @@ _ADVICE: Final = {
     "before these records (then run `bridge cursors reanchor`): grant the Write ACL only to the "
     "relay. For Debezium's records, stop the connector and run `bridge cut-over`",
     "changed": "the row was rewritten after it was published, or copied wrongly, or the journal "
-    "was restored, or the table's ids were restarted; consumers have the record's version. If the "
-    "application rewrites rows on purpose, use --keys-only",
+    "was restored; consumers have the record's version. If the application rewrites rows on "
+    "purpose, use --keys-only",
     "repeated_key": "only one of the rows can be that event: include the column that distinguishes "
     "them in `columns.persistence_id`, or give the others new sequence numbers",
+    "unknown_order": "neither a rising id nor times more than 5 s apart show whether these rows "
+    "are older than their key's record. They are unless an event was lost or filtered out; "
+    "`bridge cursors reanchor` then lets you decide with --if-unknown",
 }
-"""The hint printed for each kind of difference."""
+"""The hint printed for each kind of difference, and for a doubt that an operator can settle."""
+
+_MAY_BE_LOST: Final = (FindingKind.UNIDENTIFIED, FindingKind.UNKNOWN_ORDER)
 
 
 def report_text(report: Report) -> str:
@@ -51,7 +56,7 @@ def report_text(report: Report) -> str:
             shown = report.examples(kind)
             lines += ["", f"{kind.label} (the first {len(shown)} of {report.count(kind)}):"]
             lines += [f"  {example}" for example in shown]
-            if kind.is_difference:
+            if kind.key in _ADVICE:
                 lines.append(f"  → {_ADVICE[kind.key]}")
     if report.losses:
         lines += ["", "a loss was reported:", f"  → {loss_hint(report.journal, report.losses)}"]
@@ -80,7 +85,7 @@ def _verdict(report: Report) -> str:
         verdict = "journal and topics agree"
     elif report.keys_only:
         verdict = "no difference in keys and order"
-    elif report.losses or report.count(FindingKind.UNIDENTIFIED):  # such a row may be lost
+    elif report.losses or any(map(report.count, _MAY_BE_LOST)):
         verdict = f"no difference in the {report.compared:,} records that were compared"
     else:
         verdict = f"journal and topics agree in the {report.compared:,} records that were compared"

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.envelope.digest import RowDigests, content_digest
+from bridge.envelope.digest import row_digests, stored_digests
 from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
 from bridge.envelope.inbound import MalformedRecordError
@@ -57,8 +57,8 @@ def test_a_projection_gets_the_stored_event_and_verify_its_digest(envelope, stor
     assert (event.content_type, event.timestamp_ms) == (stored.content_type, stored.timestamp_ms)
     assert tuple(event.metadata.items()) == stored.metadata
     headers = dict(header_bytes(record))
-    assert content_digest(record.value, headers) == RowDigests().of(stored)
-    assert content_digest(record.value + b" ", headers) != RowDigests().of(stored)
+    assert stored_digests(record.value, headers) == row_digests(stored)
+    assert stored_digests(record.value + b" ", headers) != row_digests(stored)
     assert found.size >= exact_size(record)
 
 

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from bridge.envelope.digest import RowDigests, content_digest
+from bridge.envelope.digest import row_digests, stored_digests
 from bridge.envelope.formats.actor_ts import unwrap
 from bridge.envelope.formats.base import RawFormat
 from bridge.envelope.formats.transforms import type_from_payload
@@ -19,7 +19,7 @@ _KIND = partial(type_from_payload, ("meta", "kind"))
 def _event(payload, *transforms, **fields):
     stored = row(payload=payload.encode(), content_type="application/json", **fields)
     record = record_of(stored, RawFormat(), *(transforms or [unwrap]))
-    assert content_digest(record.value, dict(header_bytes(record))) == RowDigests().of(stored)
+    assert stored_digests(record.value, dict(header_bytes(record))) == row_digests(stored)
     return event_of(record)
 
 

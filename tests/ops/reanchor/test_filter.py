@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.digest import content_digest
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder
 from bridge.envelope.topic_names import TopicNames
+from bridge.journals.shared.verify.digests import record_content
 from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.report import Difference, DiffReport
@@ -35,7 +35,7 @@ def _published(rows: Iterable[JournalRow]) -> Iterator[TopicRecord]:
     records = (record for encoded in _encode(rows) for record in encoded.records)
     for offset, record in enumerate(records):
         headers = {name: value.encode() for name, value in record.headers}
-        content = content_digest(record.value, headers)
+        content = record_content(record.value, headers)
         number = int(headers["ce_sequence"])
         yield TopicRecord(
             record.topic, record.partition, offset, record.key, number, False, None, content
@@ -46,10 +46,7 @@ def _published(rows: Iterable[JournalRow]) -> Iterator[TopicRecord]:
 def _filter(
     published: Iterable[JournalRow], ledger: ParkedLedger | None = None, *, by_number: bool = False
 ) -> Iterator[tuple[MissingRecordFilter, TopicIndex]]:
-    records = _published(published)
-    if by_number:
-        records = (record._replace(content=0) for record in records)
-    with TopicIndex(records) as index:
+    with TopicIndex(_published(published)) as index:
         yield (
             MissingRecordFilter(index, _NAMES, ledger or ParkedLedger(), by_number=by_number),
             index,
@@ -68,14 +65,26 @@ def _sent(
     return found
 
 
+# Another event with the same sequence number was written after a restore, so it has its own time.
+_VERSIONS = [
+    (b"1", 1_000, None),
+    (b"2", 2_000, None),
+    (b"1", 3_000, "happened"),
+    (b"2", 2**62, None),
+]
+
+
+def _event(pid, number, tags, version):
+    payload, time_ms, event_type = version
+    return row(pid, number, payload=payload, tags=tags, timestamp_ms=time_ms, event_type=event_type)
+
+
 _EVENTS = st.builds(
-    row,
+    _event,
     st.sampled_from(["p", "q", "ü"]),
     st.integers(1, 6),
-    payload=st.sampled_from([b"1", b"2"]),
-    tags=st.sampled_from([(), ("a",), ("b",), ("a", "b")]),
-    timestamp_ms=st.sampled_from([1, 2, 2**62]),
-    event_type=st.sampled_from([None, "happened"]),
+    st.sampled_from([(), ("a",), ("b",), ("a", "b")]),
+    st.sampled_from(_VERSIONS),
 )
 
 
@@ -84,8 +93,8 @@ def test_afterwards_each_event_of_the_journal_is_in_each_of_its_topics_once(
     journal: list[JournalRow], published: list[JournalRow]
 ) -> None:
     published = list({(r[:2], r[2], r[4], r[5]): r for r in published}.values())
-    before = Counter((r.topic, r.key, r.sequence_nr, r.content) for r in _published(published))
-    wanted = {(r.topic, r.key, r.sequence_nr, r.content) for r in _published(journal)}
+    before = Counter((r.topic, r.key, r.sequence_nr, r.parts) for r in _published(published))
+    wanted = {(r.topic, r.key, r.sequence_nr, r.parts) for r in _published(journal)}
     heads: Counter[tuple[str, str]] = Counter()
     for record in _published(published):
         key = (record.topic, (record.key or b"").decode())
@@ -125,12 +134,30 @@ def test_the_sequence_number_of_a_discarded_and_lost_event_may_be_reused() -> No
         assert _sent(row_filter, [again]) == [("shop.a", "p/1", False)]
 
 
+def _other(number=1, **fields):
+    """Return an event that has got a sequence number again after a restore."""
+    later_ms = row("p", number).timestamp_ms + 60_000
+    return row("p", number, payload=b"another", timestamp_ms=later_ms, **fields)
+
+
 @pytest.mark.parametrize(("by_number", "records"), [(False, 1), (True, 0)])
-def test_events_that_were_rewritten_in_the_journal_are_the_same_by_number(
-    by_number: bool, records: int
-) -> None:
+def test_a_row_with_another_time_is_the_same_event_only_by_number(by_number, records):
     with _filter([row("p", 1)], by_number=by_number) as (row_filter, _):
-        assert len(_sent(row_filter, [row("p", 1, payload=b"redacted")])) == records
+        assert len(_sent(row_filter, [_other()])) == records
+
+
+def test_a_redacted_row_is_still_its_records_event():
+    redacted = row("p", 1, payload=b"redacted")
+    with _filter([row("p", 1)]) as (row_filter, index):
+        assert _sent(row_filter, [redacted]) == []
+        assert row_filter.missing(redacted).rewritten == ("shop.a",)
+        assert list(index.lost()) == []
+
+
+def test_without_a_time_a_row_with_another_payload_is_unknown():
+    with _filter([row("p", 1)]) as (row_filter, _):
+        missing = row_filter.missing(row("p", 1, payload=b"redacted"), is_timed=False)
+    assert missing.topics == missing.unknown == ("shop.a",)
 
 
 def test_records_of_events_that_the_application_deleted_are_not_lost() -> None:
@@ -145,7 +172,7 @@ def test_records_of_events_that_the_application_deleted_are_not_lost() -> None:
 def test_records_of_events_that_the_journal_keeps_elsewhere_are_not_lost() -> None:
     """The journal's reader no longer returns purged outbox copies."""
     with _filter([row("p", 1), row("p", 2)]) as (row_filter, index):
-        row_filter.missing(row("p", 2, payload=b"another"))
+        row_filter.missing(_other(2))
         assert index.unexplained(None) == [b"p"]
         index.explain([(b"p", "shop.a", 1), (b"p", "shop.a", 2)], [], [])
         assert [r.sequence_nr for r in index.lost()] == [2]
@@ -154,12 +181,12 @@ def test_records_of_events_that_the_journal_keeps_elsewhere_are_not_lost() -> No
 def test_findings_name_the_first_of_each_kind_and_keep_the_numbers_as_runs() -> None:
     findings = DiffReport()
     with _filter([row("p", n) for n in (*range(1, 20), 30)]) as (row_filter, index):
-        for event in (row("p", 1, payload=b"another"), row("new", 1)):
-            findings.add_missing(event, row_filter.missing(event))
+        findings.add_row(_other(), row_filter.missing(_other()).others, Difference.REPLACED)
+        findings.add_row(row("new", 1), ["shop.a"], Difference.MISSING)
         for record in index.lost():
             findings.add_lost(record)
     assert findings.lost == {"p": ((1, 19), (30, 30))}
-    assert [findings.count(kind) for kind in Difference] == [1, 1, 20, 0, 0, 0, 0]
+    assert [findings.count(kind) for kind in Difference] == [1, 1, 20, 0, 0, 0, 0, 0]
     shown = [line.strip() for line in findings.lines()]
     assert "'p'/1 in shop.a" in shown
     assert "… and 10 more" in shown

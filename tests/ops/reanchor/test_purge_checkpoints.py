@@ -57,7 +57,7 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
     comparison = SimpleNamespace(
         close=lambda: None,
         topics=SimpleNamespace(is_current=lambda _: True, notes={}),
-        trigger=TriggerHistory(is_reinstalled=False, is_renumbered=False),
+        trigger=TriggerHistory(is_reinstalled=False),
         findings=DiffReport(),
         row_filter=None,
     )

@@ -101,7 +101,7 @@ def test_after_start_now_a_database_from_before_that_moment_is_refused(
     reading = Reading(subject, start="now")
     subject.commit(("a", 1))
     published = [
-        TopicRecord(_TOPIC, 0, offset, pid.encode(), number, False, None, 0)
+        TopicRecord(_TOPIC, 0, offset, pid.encode(), number, False, None)
         for offset, (pid, number) in enumerate(keys(reading.poll()))
     ]
     if not early:

@@ -8,7 +8,8 @@ import pytest
 from bridge.errors import OperatorError
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.ops.audit.progress import no_progress
-from bridge.ops.replay.command import EventFilter, Replay
+from bridge.ops.replay.command import Replay
+from bridge.ops.replay.selection import EventFilter
 from tests.hostile.relays import Relay
 from tests.ops.replay.replays import (
     assert_equals_originals,

@@ -105,11 +105,12 @@ class _IdentifiedRows(MysqlSource):
         numbering = numbering_of(self._session, self._table.reader or ("", ""))
         floor = numbering.floor if numbering else None
         blocks = self._session.blocks(self._statement("identified_rows", None), BLOCK_ROWS)
-        for pid, event_id, key, age, tags, *content in chain.from_iterable(blocks):
+        for pid, event_id, key, moment, age, tags, *content in chain.from_iterable(blocks):
             is_new = floor is None or (age > floor if age else None)
             known, compared = self._tags(tags), self._content(*content)
             row = aged_event(pid, decoded(event_id) or "", known, compared, is_new=is_new)
             row.digest = key
+            row.rising_id = age if self._table.layout.id and moment == age else None
             yield row
 
 

@@ -128,13 +128,14 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         lists = session.rows(statement, {"limit": row_limit})
         return distinct_tags(table.layout, (decoded(data) for (data,) in lists), tag_limit)
 
-    def events(self, limits: EventLimits) -> Iterator[Sequence[JournalRow]]:
+    def events(self, limits: EventLimits, *, marked: bool) -> Iterator[Sequence[JournalRow]]:
         session, table = self._connected(), self._table
         max_bytes = limits.payload_bytes + limits.metadata_bytes
         found = columns(session, table.table)
         statements = MysqlStatements(table, exact_collation(session), max_bytes, found)
         make = table.row_maker
-        for block in session.blocks(statements.get("read", "stored"), EVENT_ROWS, {}):
+        query = statements.get("read", "stored", is_wanted="is_sent" if marked else "NOT is_sent")
+        for block in session.blocks(query, EVENT_ROWS, {}):
             yield [whole_row(_with_texts(raw), make, max_bytes) for raw in block]
 
     def old_rows(self, limit: int) -> Iterator[OldRow]:

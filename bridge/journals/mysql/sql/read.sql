@@ -44,8 +44,9 @@ SELECT {columns}, ordering FROM {read_table} FORCE INDEX (PRIMARY)
 WHERE {wanted} ORDER BY ordering LIMIT %(limit)s
 
 -- name: stored
-SELECT {backfill_columns}, journal.age FROM {waiting} AS journal
-ORDER BY journal.age, journal.row_key
+-- In the order in which `bridge init` numbers the rows of a backfill.
+SELECT {backfill_columns}, 0 FROM {sent_or_not} AS journal WHERE {is_wanted}
+ORDER BY journal.moment, journal.row_key
 
 -- name: probe
 SELECT 1 FROM {read_table} FORCE INDEX (PRIMARY) WHERE {wanted} LIMIT 1

@@ -125,6 +125,6 @@ LEFT JOIN bridge_listed AS listed
 ORDER BY journal.paged_id, journal.sequence_nr
 
 -- name: identified_rows
-SELECT persistence_id, CONVERT(event_id USING binary), event_key, age,
+SELECT persistence_id, CONVERT(event_id USING binary), event_key, moment, age,
        {tag_bytes}, {digest}, {type_bytes}, {time}
 FROM {waiting} AS source

@@ -128,11 +128,11 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             lists = [one for table in self._table.by_group for one in _tags(conn, table, row_limit)]
         return distinct_tags(self._table.layout, lists, tag_limit)
 
-    def events(self, limits: EventLimits) -> Iterator[Sequence[JournalRow]]:
+    def events(self, limits: EventLimits, *, marked: bool) -> Iterator[Sequence[JournalRow]]:
         max_bytes = limits.payload_bytes + limits.metadata_bytes
         with self._session() as conn, conn.transaction(), ServerCursor(conn, "events") as cursor:
             queries = ReadQueries(self._table, PageLimits(EVENT_ROWS, max_bytes, limits)).on(conn)
-            query = queries.stored_rows(max_bytes)
+            query = queries.stored_rows(max_bytes, marked=marked)
             cursor.execute(query.text, query.params, binary=True)
             while block := cursor.fetchmany(EVENT_ROWS):
                 yield [whole_row(raw, queries.row_maker, max_bytes) for raw in block]

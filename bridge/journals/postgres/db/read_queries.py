@@ -18,7 +18,7 @@ from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, Journa
 from bridge.journals.postgres.db.table_expressions import (
     journal_source,
     read_source,
-    row_age,
+    sent_source,
     stored_source,
     with_parameters,
 )
@@ -157,10 +157,11 @@ class ReadQueries:
         }
         return Query(compose(_FILE, "entity_outbox", **names), params)
 
-    def stored_rows(self, inline_bytes: int) -> Query:
-        """Select the rows of a table without sequence numbers, oldest first."""
-        table = with_parameters(stored_source(self._table))
-        text = compose(_FILE, "stored", **self._selected, table=table, age=row_age(self._table))
+    def stored_rows(self, inline_bytes: int, *, marked: bool) -> Query:
+        """Select the marked or unmarked rows of a table without sequence numbers, oldest first."""
+        source = sent_source if marked else stored_source
+        table = with_parameters(source(self._table, "xmin", "cmin"))
+        text = compose(_FILE, "stored", **self._selected, table=table)
         return Query(text, {"inline_bytes": inline_bytes})
 
     def content(self, raw: RawRow) -> Iterator[Query]:

@@ -37,6 +37,7 @@ __all__ = [
     "marked_source",
     "read_source",
     "row_age",
+    "sent_source",
     "stored_bytes",
     "stored_source",
     "usable_id",
@@ -93,6 +94,16 @@ def stored_source(table: JournalTable, *more: str, sent_up_to: int | None = None
         return f" AND (NOT {is_sent(one.layout, 'raw')} OR {moment} > {sent_up_to:d})"
 
     return sql.SQL(_stored_rows(table, _LOCATION | {column: column for column in more}, unsent))
+
+
+def sent_source(table: JournalTable, *more: str) -> sql.Composable:
+    """Return the rows that `stored_source` leaves out as sent, in the same form."""
+
+    def is_marked(group: JournalTable) -> str:
+        return f" AND {is_sent(group.layout, 'raw')}"
+
+    further = _LOCATION | {column: column for column in more}
+    return sql.SQL(_stored_rows(table, further, is_marked))
 
 
 def _stored_rows(

@@ -66,8 +66,9 @@ WHERE {entity} AND {is_backfill}
 ORDER BY 2
 
 -- name: stored
-SELECT {columns}, {age} AS bridge_age FROM {table} AS source, {content}
-ORDER BY bridge_age, source.moment, source.location
+-- In the order in which `bridge init` numbers the rows of a backfill.
+SELECT {columns}, 0 FROM {table} AS source, {content}
+ORDER BY source.moment, age(source.xmin) DESC, source.cmin::text::bigint, source.location
 
 -- name: in_window
 -- The row is visible in the new snapshot but not in the old one. `lowest` only limits the range of

@@ -28,7 +28,7 @@ FROM {journal} AS placed
 WHERE {stored} AND {since}
 
 -- name: identified_rows
-SELECT persistence_id::text, event_id, encode(event_key, 'hex'),
+SELECT persistence_id::text, event_id, encode(event_key, 'hex'), moment::bigint,
        {floor}::bigint IS NULL OR {age} > {floor}, {compared}
 FROM {stored} AS journal
 

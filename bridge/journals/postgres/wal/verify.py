@@ -93,10 +93,11 @@ class _IdentifiedRows(PostgresSource):
             floor=sql.Literal(numbering.floor if numbering else None),
             compared=self._compared(self._max_payload_bytes),
         )
-        for pid, event_id, key, is_new, tags, tags_fit, *parts in self._stream(statement):
+        for pid, event_id, key, moment, is_new, tags, tags_fit, *parts in self._stream(statement):
             known = self._read_tags(tags) if tags_fit else None
             row = aged_event(pid, event_id, known, row_content(table.layout, *parts), is_new=is_new)
             row.digest = key
+            row.rising_id = moment if table.rising_id else None
             yield row
 
 

@@ -75,6 +75,21 @@ class Renumbering:
         """Return the number that an event has if it is new."""
         return min(stored + self.offset, 2**63 - 1) if stored > 0 else stored
 
+    def inverse(self) -> Callable[[int], int | None]:
+        """Return the reverse of `published`, which gives None for a number that no row has."""
+        by_published = sorted(self.kept, key=itemgetter(2))
+
+        def stored(published: int) -> int | None:
+            if published > self.offset:
+                return published - self.offset
+            if at := bisect_right(by_published, published, key=itemgetter(2)):
+                first, last, begin = by_published[at - 1]
+                if published - begin <= last - first:
+                    return first + published - begin
+            return None
+
+        return stored
+
     def stored(self, first: int, last: int) -> Iterator[tuple[int, int, int]]:
         """Yield ranges of the trigger's numbers that cover a published range, in published order.
 

@@ -1,0 +1,52 @@
+"""Extract from a journal's rows the evidence that `is_later` weighs."""
+
+from collections.abc import Callable
+from contextlib import closing
+
+from bridge.core.compare.order import OrderFacts
+from bridge.core.model.rows import JournalRow
+from bridge.journals.registry import renumbering_of, trigger_numbers_events
+from bridge.ops.context import JournalContext
+
+__all__ = ["RowOrder"]
+
+
+class RowOrder:
+    """Knows which of a journal's sequence numbers show the order of the commits.
+
+    All do, except those that `bridge init` has given to the rows of an outbox table.
+
+    Raises:
+        BridgeError: the database cannot be read.
+    """
+
+    def __init__(self, context: JournalContext) -> None:
+        self._layout = context.journal.effective_layout
+        self._lists_backfill = context.journal.capabilities.numbers_events
+        self._copied_by_init = None
+        if trigger_numbers_events(context.config, context.name):
+            with closing(context.open_health()) as health:
+                self._copied_by_init = health.copied_by_init()
+        renumbering = renumbering_of(context.config, context.name)
+        self._stored_number: Callable[[int], int | None] = (
+            renumbering.inverse() if renumbering else int
+        )
+
+    def of_row(self, row: JournalRow, *, is_backfill: bool) -> OrderFacts:
+        """Return the facts of a row as a reader has returned it."""
+        time_ms = row.timestamp_ms if self._layout.timestamp else None
+        if is_backfill and self._lists_backfill:
+            return self._listed(row.sequence_nr, time_ms)
+        return self.of_number(row.sequence_nr, time_ms)
+
+    def of_number(self, sequence_nr: int, time_ms: int | None) -> OrderFacts:
+        """Return the facts of an event that the application, the trigger or the log numbered."""
+        stored = self._stored_number(sequence_nr)
+        if stored is None:  # an earlier installation has published it, and its row is gone
+            return OrderFacts(predates_init=True, time_ms=time_ms)
+        if self._copied_by_init is not None and stored <= self._copied_by_init:
+            return self._listed(stored, time_ms)
+        return OrderFacts(stored, predates_init=False, time_ms=time_ms)
+
+    def _listed(self, position: int, time_ms: int | None) -> OrderFacts:
+        return OrderFacts.of_listed(position, time_ms, has_rising_id=bool(self._layout.id))

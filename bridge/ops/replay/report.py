@@ -1,0 +1,78 @@
+"""What a replay has sent, and what it has left out."""
+
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field
+from typing import Any, Final
+
+__all__ = ["ReplayCounts"]
+
+_LEFT_OUT: Final = {
+    "parked": "parked events; release them with `bridge dlq replay`, and run this again",
+    "discarded": "events that an operator has discarded",
+    "marked_sent": "rows that a poller has marked as sent; --include-sent sends them",
+    "deleted": "events whose rows are gone; the journal's topics still have their records",
+    "without_topic": "events without a topic; `topics.include` or `topics.all` gives them one",
+    "repeated": "rows that repeat another row's event id, key and payload",
+    "unknown_order": "rows without a record, whose order within their key is unknown; "
+    "`--if-unknown publish` sends them in the backfill's order",
+    "unknown_id": "rows that may or may not be the event of a record with their id or content; "
+    "`--if-unknown publish` sends them under that record's sequence number",
+    "unreadable": "rows that were deleted meanwhile, or that the trigger has not numbered; "
+    "`bridge verify` lists the latter",
+}
+"""Each reason for leaving an event out, with its remedy if there is one."""
+
+
+@dataclass(slots=True)
+class ReplayCounts:
+    """Numbers of events, as `docs/reference/json-output.md` defines them.
+
+    Attributes:
+        may_lack_more: rows are deleted, and the topics no longer show all events.
+    """
+
+    selected: int = 0
+    already_sent: int = 0
+    sent: int = 0
+    parked: int = 0
+    discarded: int = 0
+    marked_sent: int = 0
+    deleted: int = 0
+    without_topic: int = 0
+    repeated: int = 0
+    unknown_order: int = 0
+    unknown_id: int = 0
+    unreadable: int = 0
+    may_lack_more: bool = False
+    unmatched_keys: list[str] = field(default_factory=list)
+    unmatched_tags: list[str] = field(default_factory=list)
+
+    @property
+    def to_send(self) -> int:
+        """The selected events that the topic lacked."""
+        return self.selected - self.already_sent
+
+    @property
+    def left_out(self) -> int:
+        """The events that match the options, and that the topic does not get."""
+        return sum(getattr(self, reason) for reason in _LEFT_OUT)
+
+    def as_dict(self, *, has_finished: bool) -> dict[str, Any]:
+        """Return the counts as JSON. The keys are public."""
+        unavailable = self.unknown_order + self.unknown_id + self.unreadable
+        is_complete = has_finished and not (self.left_out or self.may_lack_more)
+        return {**asdict(self), "unavailable": unavailable, "complete": is_complete}
+
+    def remarks(self, *, has_finished: bool) -> Iterator[str]:
+        """Yield a line for each reason why the topic gets fewer events than one may expect."""
+        if self.already_sent:
+            yield f"left out: {self.already_sent} events that the topic has already"
+        for reason, meaning in _LEFT_OUT.items():
+            if count := getattr(self, reason):
+                yield f"left out: {count} {meaning}"
+        if self.may_lack_more:
+            yield "not counted: deleted rows whose records have expired, or that a poller had sent"
+        if has_finished and not (self.selected or self.left_out):
+            yield "no event matches the options"
+        yield from (f"no selected row has the tag {tag!r}" for tag in self.unmatched_tags)
+        yield from (f"no selected row has the key {key!r}" for key in self.unmatched_keys)
