@@ -52,7 +52,7 @@ _RESULTS: Final = {
 @click.option(
     "--if-unknown",
     type=click.Choice(["skip", "publish"]),
-    help="Decide about events from after `bridge init` whose records retention may have deleted.",
+    help="Decide about events that the connector may have published, or whose order is unknown.",
 )
 @click.option(
     "--quiet-period",

@@ -23,7 +23,7 @@ _MOVES = Part.KEY | Part.PARTITION
 _TABLES = """
 CREATE TABLE records (
   topic TEXT, id INTEGER, off INTEGER, part INTEGER, key INTEGER, value INTEGER, headers INTEGER,
-  names TEXT);
+  names TEXT, sent INTEGER);
 CREATE TABLE events (
   row_index INTEGER, topic TEXT, pid BLOB, seq INTEGER, id INTEGER, part INTEGER, key INTEGER,
   before_init INTEGER, time INTEGER, is_tombstone INTEGER);
@@ -38,7 +38,7 @@ _RECORD_INDEXES = (
 )
 _EVENT_INDEX = "CREATE INDEX events_by_id ON events (id, topic)"
 _RECORDS_OF = """
-SELECT max(off), part, key, value, headers, names FROM records WHERE id = ? AND topic = ?
+SELECT max(off), sent, part, key, value, headers, names FROM records WHERE id = ? AND topic = ?
 GROUP BY part
 """
 _WITHOUT_ID = "records INDEXED BY records_without_id WHERE id IS NULL AND topic = ? AND key = ?"
@@ -130,6 +130,7 @@ class Match(NamedTuple):
     parts: Part
     partition: int
     offset: int
+    sent_ms: int | None = None
 
     @property
     def moves(self) -> bool:
@@ -176,17 +177,18 @@ class ConnectorIndex(TempDatabase):
                 continue
             topic, partition, offset = at
             theirs = ComparedRecord.of(partition, message, self.ignored_headers)
-            batch.append((topic, record.event_id, offset, *theirs.digests()))
+            _, sent_ms = message.timestamp()
+            batch.append((topic, record.event_id, offset, *theirs.digests(), sent_ms))
             if len(batch) == _BATCH:
                 self._add_batch(batch)
         self._add_batch(batch)
         for statement in _RECORD_INDEXES:
             self._rows(statement)
 
-    def records_of(self, topic: str, event_id: int | None) -> list[tuple[int, Digests]]:
-        """Return the offset and digests of an event's last record in each partition."""
+    def records_of(self, topic: str, event_id: int | None) -> list[tuple[int, int, Digests]]:
+        """Return the offset, timestamp and digests of an event's last record in each partition."""
         found = self._rows(_RECORDS_OF, (event_id, topic))
-        return [(offset, Digests._make(rest)) for offset, *rest in found]
+        return [(offset, sent_ms, Digests._make(rest)) for offset, sent_ms, *rest in found]
 
     def has_key_without_id(self, topic: str, key: int) -> bool:
         """Return whether a record without an event id has a key with this digest."""
@@ -201,7 +203,7 @@ class ConnectorIndex(TempDatabase):
         """Store an event of the journal, and its comparison with its record."""
         self._rows("INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", event)
         if match is not None:
-            row = (event.topic, event.event_id, int(match.parts), *match[1:], event.before_init)
+            row = (event.topic, event.event_id, int(match.parts), *match[1:3], event.before_init)
             self._rows("INSERT INTO matches VALUES (?, ?, ?, ?, ?, ?)", row)
 
     def match(self) -> None:
@@ -283,5 +285,5 @@ class ConnectorIndex(TempDatabase):
         return next(map(JournalEvent._make, self._rows(_REPEATED_ID)), None)
 
     def _add_batch(self, batch: list[tuple[object, ...]]) -> None:
-        self._insert("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?, ?)", batch)
+        self._insert("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", batch)
         batch.clear()

@@ -6,27 +6,36 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from functools import partial
 
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.identity import RecordFacts, is_same_event
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.rows import UnreadableRow, persistence_id_bytes
+from bridge.core.model.rows import (
+    JournalRow,
+    UnreadableRow,
+    persistence_id_bytes,
+    persistence_id_text,
+)
 from bridge.envelope.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.logs import get_logger
+from bridge.ops.audit.event_facts import event_id_facts
 from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
 from bridge.ops.audit.tombstones import Tombstones
 from bridge.ops.audit.topics import read_messages
 from bridge.ops.context import JournalContext
-from bridge.ops.cut_over.comparison import digest, ignored_headers
+from bridge.ops.cut_over.comparison import Part, digest, ignored_headers
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
-from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
+from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match, PartitionEvidence
 from bridge.ops.cut_over.proof import Proof
 from bridge.ops.cut_over.report import CutOverReport, EventKind
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
+from bridge.relay.backfill_order import doubtful_backfill_keys
 
 __all__ = ["Choices", "CutOverPlan", "refusal"]
 
@@ -37,6 +46,27 @@ _log = get_logger("bridge.relay")
 
 _SHOWN = 3
 _NO_TOPIC = PartitionState(PartitionEvidence(), False, False, True, None)
+
+_UNDECIDED = {
+    EventKind.UNKNOWN: (
+        "events from after `bridge init` have no record, but retention may have deleted it",
+        "add `--if-unknown skip` if the connector has published them, or `--if-unknown publish`, "
+        "which may duplicate them",
+    ),
+    EventKind.UNKNOWN_ID: (
+        "events have the id of a record with another value, and neither a UUID nor a time shows "
+        "that they are the same",
+        "add `--if-unknown skip` if the connector has published them, or `--if-unknown publish` if "
+        "they are new, as after the ids have restarted",
+    ),
+    EventKind.UNKNOWN_ORDER: (
+        "events from before `bridge init` belong in a new compacted topic, and nothing shows which "
+        "event of their key is the last",
+        "add `--if-unknown skip`, or `--if-unknown publish`, which trusts the table's order. Then "
+        "let the application write each key's current state again",
+    ),
+}
+"""The kinds that need ``--if-unknown``, with the message and the hint of each."""
 
 
 def refusal(journal: str, why: str, hint: str) -> OperatorError:
@@ -50,7 +80,7 @@ class Choices:
 
     Attributes:
         past_init: the connector's committed offset is after `bridge init`.
-        if_unknown: the decision for events of kind `EventKind.UNKNOWN`.
+        if_unknown: the decision for the events that may or may not be due.
         backfill: events from before `bridge init` belong in the topics.
         accept_differences: values and headers may differ, and topics may have no comparison.
     """
@@ -158,14 +188,9 @@ class CutOverPlan:
                 "check that its committed offset is after `bridge init`, and add --past-init. "
                 "If a topic is only another service's, add its tag to topics.exclude",
             )
-        if (count := self.report.counts[EventKind.UNKNOWN]) and not self._choices.if_unknown:
-            raise refusal(
-                self._context.name,
-                f"{count} events from after `bridge init` have no record, but retention may have "
-                "deleted it",
-                "add `--if-unknown skip` if the connector has published them, or `--if-unknown "
-                "publish`, which may duplicate them",
-            )
+        for kind, (what, hint) in _UNDECIDED.items():
+            if (count := self.report.counts[kind]) and not self._choices.if_unknown:
+                raise refusal(self._context.name, f"{count} {what}", hint)
         found = self.report.comparison
         if (found.not_compared or not found.compared) and not self._accepts_differences:
             where = ", ".join(found.not_compared[:_SHOWN]) or "any topic"
@@ -207,11 +232,30 @@ class CutOverPlan:
                 rest = (key, before_init, row.timestamp_ms, row in tombstones)
                 partition = placement.partition(topic, pid)
                 event = JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
-                index.add_event(event, match := proof.match(row, topic, event_id))
+                match = proof.match(row, topic, event_id)
+                if match is not None and self._is_same(row, event, match) is not Answer.YES:
+                    self.report.add(EventKind.UNKNOWN_ID, event)
+                    is_new = self._choices.if_unknown == "publish"
+                    index.add_event(event._replace(event_id=None) if is_new else event, None)
+                    continue
+                index.add_event(event, match)
                 if match is None and (copy := proof.copy_without_id(row, event)):
                     at, offset = (topic, copy[0]), copy[1]
                     if offset > self._copies_without_id.get(at, (-1,))[0]:
                         self._copies_without_id[at] = offset, event
+
+    def _is_same(self, row: JournalRow, event: JournalEvent, record: Match) -> Answer:
+        """Return whether the connector's record with an event's id is that event."""
+        if event.before_init and not self._choices.backfill:  # it is not published either way
+            return Answer.YES
+        # Since `bridge init`, an event at least has the time of its insert or its commit.
+        has_time = self._context.journal.effective_layout.timestamp or not event.before_init
+        event_id = dict(row.metadata).get(id_column(self._context))
+        ours = event_id_facts(event_id)._replace(time_ms=row.timestamp_ms if has_time else None)
+        # The values were compared already. Without a time, an accepted difference shows nothing.
+        is_other_value = Part.VALUE in record.parts and (has_time or not self._accepts_differences)
+        theirs = RecordFacts(ours.id, payload=int(is_other_value), sent_ms=record.sent_ms)
+        return is_same_event(ours._replace(payload=0), theirs)
 
     def _copied_by_init(self, start: Cursor) -> int | None:
         """Return the last number from before `bridge init`, if a trigger numbers the events."""
@@ -287,6 +331,9 @@ class CutOverPlan:
         self, index: ConnectorIndex, states: Mapping[PartitionId, PartitionState]
     ) -> Iterator[ConnectorEvent]:
         """Count the events without a record, and yield those that are not to be published."""
+        context = self._context
+        has_backfill = self._choices.backfill
+        doubtful = doubtful_backfill_keys(context.config, context.name) if has_backfill else set()
         for event in index.unmatched():
             topic, pid, number = event.topic, event.persistence_id, event.sequence_nr
             event_id, partition = event.event_id, event.partition
@@ -295,6 +342,8 @@ class CutOverPlan:
                 self.report.counts[EventKind.RESUMED] += 1
                 continue
             match delivery_of(event, states.get(at, _NO_TOPIC), backfill=self._choices.backfill):
+                case Delivery.PENDING if event.before_init and _stream(event) in doubtful:
+                    yield from self._undecided(EventKind.UNKNOWN_ORDER, event)
                 case Delivery.PENDING:
                     self.report.add(EventKind.PENDING, event)
                     self._pending_topics.add(topic)
@@ -305,11 +354,17 @@ class CutOverPlan:
                     self.report.add(EventKind.SKIPPED, event)
                     self._behind.add(at)
                 case Delivery.UNKNOWN:
-                    self.report.add(EventKind.UNKNOWN, event)
-                    if self._choices.if_unknown == "skip":
-                        yield ConnectorEvent(topic, pid, number, event_id)
-                    else:
-                        self._pending_topics.add(topic)
+                    yield from self._undecided(EventKind.UNKNOWN, event)
+
+    def _undecided(self, kind: EventKind, event: JournalEvent) -> Iterator[ConnectorEvent]:
+        """Count an event that the operator decides about, and yield it if it is skipped."""
+        self.report.add(kind, event)
+        if self._choices.if_unknown == "skip":
+            yield ConnectorEvent(
+                event.topic, event.persistence_id, event.sequence_nr, event.event_id
+            )
+        else:
+            self._pending_topics.add(event.topic)
 
     def _states(
         self, found: Mapping[PartitionId, PartitionEvidence], partitions: Collection[PartitionId]
@@ -332,3 +387,7 @@ class CutOverPlan:
                 evidence, at in truncated, at[0] in truncated_topics, past_init, retained_from_ms
             )
         return states
+
+
+def _stream(event: JournalEvent) -> tuple[str, str]:
+    return event.topic, persistence_id_text(event.persistence_id)

@@ -58,8 +58,8 @@ class Proof:
         Of repeated records, a partition's last counts, and among partitions the most similar one.
         """
         found = (
-            Match(self._differences(row, topic, theirs), theirs.partition, offset)
-            for offset, theirs in self._index.records_of(topic, event_id)
+            Match(self._differences(row, topic, theirs), theirs.partition, offset, sent_ms)
+            for offset, sent_ms, theirs in self._index.records_of(topic, event_id)
         )
         return min(found, key=lambda one: (one.moves, one.parts), default=None)
 
@@ -130,7 +130,7 @@ class Proof:
                     rows[event_id] = row
                     if len(rows) == len(wanted):
                         break
-        for topic, event_id, (_, partition, offset) in chosen:
+        for topic, event_id, (_, partition, offset, _) in chosen:
             span = {(topic, partition): (offset, offset + 1)}
             messages = [message for _, message in read_messages(settings, span)]
             if not messages or event_id not in rows:

@@ -30,6 +30,8 @@ class EventKind(Enum):
         "from before `bridge init`, and without a record because of retention or `start: now`",
     )
     UNKNOWN = ("unknown", "from after `bridge init`, but retention may have deleted their records")
+    UNKNOWN_ID = ("unknown_id", "with the id of a record that may be an earlier event's")
+    UNKNOWN_ORDER = ("unknown_order", "for a new compacted topic, whose key's order is unknown")
     RESUMED = ("resumed", "already published by the relay or an earlier run")
     DUPLICATED = ("duplicated", "published twice: the connector ran again after bridge had begun")
 
@@ -170,7 +172,7 @@ class CutOverReport:
         for kind in EventKind:
             if self.counts[kind] or kind in (EventKind.PUBLISHED, EventKind.PENDING):
                 shown.append(f"{self.counts[kind]:>10}  events {kind.meaning}")
-            if kind in (EventKind.SKIPPED, EventKind.UNKNOWN):
+            if kind is not EventKind.PENDING:
                 shown += [f"{'':14}{event}" for event in self.examples.get(kind, ())]
         shown += self.comparison.lines()
         shown += [
