@@ -16,6 +16,7 @@ from bridge.layouts import Layout
 from bridge.logs import get_logger
 
 __all__ = [
+    "IF_REWRITTEN",
     "SAMPLED_ENTITIES",
     "compacted",
     "holds_events",
@@ -29,6 +30,12 @@ __all__ = [
 SAMPLED_ENTITIES = 100
 """Entities that are sampled for a missing first event."""
 
+IF_REWRITTEN = (
+    "A published row whose payload was changed since looks like a missed one, and is published "
+    "again. If there are such rows, keep the relays stopped, and run `bridge uninstall "
+    "--drop-events`, `bridge init` and `bridge cursors reanchor`, which recognises them"
+)
+"""Ends the hint of an `init` that copies the rows which the trigger has no digest of."""
 
 _HINT = "delete only published events: `bridge status` shows how far the relay is"
 _log = get_logger("bridge.journals")

@@ -26,7 +26,7 @@ from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, r
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
+from bridge.journals.shared.messages import IF_REWRITTEN, holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["MysqlInstaller"]
@@ -134,8 +134,10 @@ class MysqlInstaller(Installer):
         change = TriggerChange(session, self._table, ddl)
         steps = change.steps(self._start)  # raises for unfixable problems before any change
         if change.cause is not None:
-            risk = missed_rows(self._table.table, "run `bridge cursors reanchor` if a relay asks")
-            warn_of_risks([risk])
+            hint = "run `bridge cursors reanchor` if a relay asks"
+            if self._table.is_unnumbered and not change.leaves_rows:
+                hint += f". {IF_REWRITTEN}"
+            warn_of_risks([missed_rows(self._table.table, hint)])
         if change.leaves_rows:
             what = (
                 f"the rows that were written to {self._table.table} without the trigger "

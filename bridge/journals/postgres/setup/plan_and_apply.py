@@ -35,7 +35,7 @@ from bridge.journals.postgres.setup.trials import check_relay_role, check_trigge
 from bridge.journals.postgres.setup.trigger_check import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
-from bridge.journals.shared.messages import holds_events, missed_rows, warn_of_risks
+from bridge.journals.shared.messages import IF_REWRITTEN, holds_events, missed_rows, warn_of_risks
 from bridge.journals.shared.trigger.interruptions import repair_record
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
@@ -234,6 +234,7 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
         hint = "those that the table still holds are copied now"
         if not (table.layout.id or table.layout.timestamp):
             hint += ", and so are rows from before `start: now` that were updated since"
+        hint += f". {IF_REWRITTEN}"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
     yield missed_rows(table.display_name, hint)
