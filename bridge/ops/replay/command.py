@@ -150,7 +150,7 @@ class Replay:
             return
         if keys or not self._journal.scan_is_complete():
             spool.limit_to(with_progress(self._keys(), progress, f"listing {context.name}", 0))
-        if context.journal.effective_layout.sent:
+        if context.journal.effective_layout.sent or self.counts.unreadable:
             yield from self._table_pages(spool, progress)
         yield from (rows for rows, _ in self._journal.pages(spool.unread(), scan=not keys))
 
@@ -166,7 +166,9 @@ class Replay:
             includes_marked=self._includes_marked,
             sends_unknown=sends_unknown,
         ) as table:
-            table.load(self._topic, progress)
+            has_unmarked = self._context.journal.capabilities.numbers_events or counts.unreadable
+            table.load(self._topic, progress, with_unmarked=bool(has_unmarked))
+            counts.unreadable = max(0, counts.unreadable - table.rewritten)
             for rows in table.pages():
                 spool.expect(rows)
                 yield rows
@@ -227,6 +229,8 @@ class Replay:
                 if row.problem:
                     raise self._refusal(row.problem, "change the topic's limit or correct the row")
                 record = next((r for r in row.records if r.topic in preferred), row.records[0])
+                if "compact" in target.cleanup_policy:  # JSON's null deletes only in such topics
+                    record = next((r for r in row.records if r.value is None), record)
                 record = record._replace(topic=target.name, headers=[*record.headers, _HEADER])
                 yield row._replace(records=(record,), partitions=(record[:2],))
 

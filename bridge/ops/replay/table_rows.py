@@ -1,6 +1,7 @@
 """Read and number the rows of an outbox table that the database has no sequence numbers for.
 
-These are all rows if the relay reads a log, and with the trigger those that a poller has marked.
+These are all rows if the relay reads a log. With the trigger, they are the rows that a poller has
+marked, and those whose payload has changed, since the trigger knows a row by its digest.
 
 The table, the cursors, the log and the topics are read in this order. So a row that is in none of
 the others has lost its record, or is older than the journal's start. It gets a *substitute* number,
@@ -35,11 +36,12 @@ With a log, those start at the time of `bridge init` in microseconds, so substit
 The trigger counts from 1, so its substitutes are negative.
 """
 
+# A row has a `reason` if it is not simply sent. All but `read_elsewhere` are counts of the report.
 _TABLES = (
     "CREATE TABLE pages (rows BLOB, is_marked INTEGER)",
     """CREATE TABLE rows (
       position INTEGER PRIMARY KEY, pid BLOB, number INTEGER, is_marked INTEGER, tags TEXT,
-      time INTEGER, is_selected INTEGER, doubt TEXT)""",
+      time INTEGER, is_selected INTEGER, reason TEXT)""",
     "CREATE TABLE expired (pid BLOB PRIMARY KEY)",
     "CREATE INDEX known_number ON known (number)",
 )
@@ -48,14 +50,14 @@ _NOTE_EXPIRED = """INSERT INTO expired
 SELECT pid FROM known WHERE number >= ? GROUP BY pid HAVING min(topic IS ?)"""
 _KEYS_WITH_SUBSTITUTES = """
 SELECT position, pid, number, is_marked, tags, time FROM rows
-WHERE is_selected AND doubt IS NOT 'marked_sent'
+WHERE is_selected AND coalesce(reason, 'unknown') LIKE 'unknown%'
   AND pid IN (SELECT pid FROM rows WHERE number IS NULL) ORDER BY pid, position
 """
-_NOTE_UNKNOWN_ORDER = "UPDATE rows SET doubt = 'unknown_order' WHERE position = ?"
+_NOTE_UNKNOWN_ORDER = "UPDATE rows SET reason = 'unknown_order' WHERE position = ?"
 _REPEATED = """
 SELECT count(*) - (SELECT count(*) FROM (SELECT DISTINCT pid, number FROM rows WHERE {0}))
 FROM rows WHERE {0}
-""".format("is_selected AND number IS NOT NULL AND doubt IS NULL")
+""".format("is_selected AND number IS NOT NULL AND reason IS NULL")
 
 
 class _Row(NamedTuple):
@@ -75,6 +77,9 @@ class TableRows(EventNumbers):
     Args:
         includes_marked: the rows that a poller has sent are wanted.
         sends_unknown: so are the rows whose order or identity is unknown.
+
+    Attributes:
+        rewritten: with the trigger, the unmarked rows that only their records have numbered.
     """
 
     def __init__(
@@ -94,11 +99,12 @@ class TableRows(EventNumbers):
         self._reads_log = context.journal.capabilities.numbers_events
         self._substitute = 0 if self._reads_log else -_SUBSTITUTES
         self._first_relayed = self._substitute + _SUBSTITUTES
+        self.rewritten = 0
 
-    def load(self, target: str, progress: ProgressCallback) -> None:
+    def load(self, target: str, progress: ProgressCallback, *, with_unmarked: bool) -> None:
         """Read the rows, and find their numbers. The target has those of earlier replays."""
         context = self._context
-        if not self._read_table(progress):
+        if not self._read_table(progress, with_unmarked=with_unmarked):
             return
         cursors = [committed.cursor for committed in context.cursors()]
         self.add_rows(row for row, _ in rows_from(context, slowest_of(context, cursors)))
@@ -111,10 +117,10 @@ class TableRows(EventNumbers):
         for _, of_key in groupby(rows, lambda row: row.persistence_id):
             self._check_order(list(of_key))
 
-    def count(self, doubt: str) -> int:
+    def count(self, reason: str) -> int:
         """Count the selected rows that are ``marked_sent``, ``unknown_order`` or ``unknown_id``."""
-        query = "SELECT count(*) FROM rows WHERE is_selected AND doubt = ?"
-        return int(self._rows(query, (doubt,))[0][0])
+        query = "SELECT count(*) FROM rows WHERE is_selected AND reason = ?"
+        return int(self._rows(query, (reason,))[0][0])
 
     def count_repeated(self) -> int:
         """Count the selected rows that are the same event as another row."""
@@ -122,33 +128,33 @@ class TableRows(EventNumbers):
 
     def doubtful_keys(self, limit: int) -> list[str]:
         """Return some keys of the selected rows whose order or identity is unknown."""
-        query = "SELECT DISTINCT pid FROM rows WHERE is_selected AND doubt LIKE 'unknown%' LIMIT ?"
+        query = "SELECT DISTINCT pid FROM rows WHERE is_selected AND reason LIKE 'unknown%' LIMIT ?"
         return [pid.decode(errors="replace") for (pid,) in self._rows(query, (limit,))]
 
     def keys_of_unknown_ids(self) -> Iterator[EncodedRowKey]:
         """Yield the events that may or may not have a row."""
-        return self._select("SELECT pid, number FROM rows WHERE doubt = 'unknown_id'")
+        return self._select("SELECT pid, number FROM rows WHERE reason = 'unknown_id'")
 
     def pages(self) -> Iterator[list[JournalRow]]:
         """Yield the wanted rows with their numbers, in the table's order."""
-        matches = self._select("SELECT number, doubt FROM rows ORDER BY position")
+        matches = self._select("SELECT number, reason FROM rows ORDER BY position")
         for page, _ in self._stored_pages():
             yield [
                 self._with_substitute(row) if number is None else self._with_number(row, number)
-                for row, (number, doubt) in zip(page, matches, strict=False)
-                if self._is_wanted(doubt)
+                for row, (number, reason) in zip(page, matches, strict=False)
+                if self._is_wanted(reason)
             ]
 
-    def _is_wanted(self, doubt: str | None) -> bool:
-        return doubt is None or (self._sends_unknown and doubt != "marked_sent")
+    def _is_wanted(self, reason: str | None) -> bool:
+        return reason is None or (self._sends_unknown and reason.startswith("unknown"))
 
-    def _read_table(self, progress: ProgressCallback) -> bool:
+    def _read_table(self, progress: ProgressCallback, *, with_unmarked: bool) -> bool:
         """Store the rows of the selected keys, the poller's first; return whether there are any."""
         context, done, stored = self._context, 0, 0
         limits = context.config.relay.page_limits.event
-        parts = [*([True] if self._layout.sent else []), *([False] if self._reads_log else [])]
+        is_needed = {True: self._layout.sent is not None, False: with_unmarked}
         with closing(open_outbox_table(context.config, context.name)) as table:
-            for is_marked in parts:
+            for is_marked in filter(is_needed.get, (True, False)):
                 for page in table.events(limits, marked=is_marked):
                     wanted = list(filter(self._selection.has_key, page))
                     self._rows("INSERT INTO pages VALUES (?, ?)", (pickle.dumps(wanted), is_marked))
@@ -163,15 +169,19 @@ class TableRows(EventNumbers):
     def _match(self, row: JournalRow, *, is_marked: bool) -> None:
         pid = persistence_id_bytes(row.persistence_id)
         time_ms = row.timestamp_ms if self._layout.timestamp else None
-        answer, number, _ = self.match(pid, self.facts_of(row, time_ms), row.tags)
+        answer, number, is_rewritten = self.match(pid, self.facts_of(row, time_ms), row.tags)
         is_selected = self._selection.matches(row) and self._names.routes(row.tags)
-        doubt = None
+        is_triggers = not (self._reads_log or is_marked)
+        self.rewritten += is_triggers and is_rewritten
+        reason = None
+        if is_triggers and not is_rewritten:
+            reason = "read_elsewhere"
         # A marked row that a relay has published is not the poller's.
-        if is_marked and answer is not Answer.YES and not self._includes_marked:
-            doubt = "marked_sent"
+        elif is_marked and answer is not Answer.YES and not self._includes_marked:
+            reason = "marked_sent"
         elif answer is Answer.UNKNOWN and is_selected:
-            doubt = "unknown_id"
-        entry = pid, number, is_marked, json.dumps(row.tags), time_ms, is_selected, doubt
+            reason = "unknown_id"
+        entry = pid, number, is_marked, json.dumps(row.tags), time_ms, is_selected, reason
         self._rows("INSERT INTO rows VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", entry)
 
     def _check_order(self, rows: Sequence[_Row]) -> None:

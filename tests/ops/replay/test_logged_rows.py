@@ -37,7 +37,7 @@ def _replays(shop, url, ordering, has_times):
 
     def insert(*numbers):
         for n in numbers:  # the ids fall while the times rise
-            execute(f"INSERT INTO outbox VALUES ('{9 - n}', 'a', 'x', 'T', '{n}', {n})")
+            execute(f"INSERT INTO outbox VALUES ('{9 - n}', 'a', 'x', 'T', '{n}', {60 * n})")
 
     execute(_OUTBOX)
     journal = {"url": url, "layout": "debezium-outbox", "table": "outbox", "ordering": ordering}
@@ -59,14 +59,17 @@ def _replays(shop, url, ordering, has_times):
     shop.relay()
     assert replay(shop, "--json").json["sent"] == 1
     if has_times:
-        replay(shop, "--until", "1970-01-01T00:00:03", to="-new")
-        execute("DELETE FROM outbox WHERE at_s = 1")
-    assert replay(shop, "--json", to="-new").json["unavailable"] == (0 if has_times else 4)
+        replay(shop, "--until", "1970-01-01T00:03:00", to="-new")
+        execute("DELETE FROM outbox WHERE at_s = 60")
+    decision = () if has_times else ("--if-unknown", "skip")
+    counts = replay(shop, "--json", *decision, to="-new").json
+    assert counts["unavailable"] == (0 if has_times else 4)
     values = [int(record[2].strip(b'"')) for record in records(shop, "-new")]
     assert values == ([1, 2, 3, 4, 5] if has_times else [5])
-    if has_times and ordering == "binlog":
-        execute("UPDATE outbox SET at_s = 2 WHERE at_s = 3")
-        assert replay(shop, "--json", to="-tied").json["unavailable"] == 2
+    if has_times:
+        execute("UPDATE outbox SET at_s = 122 WHERE at_s = 180")
+        assert "--if-unknown" in replay(shop, to="-tied", code=6).err
+        assert replay(shop, "--json", "--if-unknown", "skip", to="-tied").json["unavailable"] == 2
         assert [record[2] for record in records(shop, "-tied")] == [b"4", b"5"]
 
 
