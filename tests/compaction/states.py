@@ -25,10 +25,13 @@ class States(OutboxStage):
         self._model, self._store = {}, MemoryStore()
         self.create_outbox()
 
-    def start(self, *, timed=False, records=None, **journal):
+    def start(self, *, timed=False, rising=False, records=None, **journal):
+        if rising:
+            self.sql("ALTER TABLE outbox ADD n serial")
+            journal["columns"] = {"id": "n"}
         if timed:
             self.sql("ALTER TABLE outbox ADD at timestamp(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)")
-            journal["columns"] = {"timestamp": "at"}
+            journal["columns"] = journal.get("columns", {}) | {"timestamp": "at"}
         self.configure({"topics": COMPACTED, "records": records or {}}, **journal)
         self.bridge.call("init")
 

@@ -10,6 +10,7 @@ from tests.ops.cut_over.outbox import PARTITIONS, Outbox
 from tests.services.mysql import READABLE_LOG
 
 _TRIGGER = {"ordering": "auto", "install": "outbox"}
+_ASKS = r"which event of their key is the last[\s\S]*--if-unknown publish"
 _ADDED = [("a", 4), ("kept", None), ("back", 3), ("new", 1)]
 
 
@@ -35,7 +36,7 @@ def _write_more(states):
 
 
 def test_a_lost_slot_brings_back_no_old_state(states):
-    states.start()
+    states.start(rising=True)
     _publish_and_compact(states)
     assert states.verified() == {"superseded": 9, "compared": 3}
     states.lose_slot()
@@ -49,7 +50,7 @@ def test_a_lost_slot_brings_back_no_old_state(states):
 @pytest.mark.parametrize("reinstalled", [False, True])
 @pytest.mark.parametrize("journal", [{}, _TRIGGER], ids=["log", "trigger"])
 def test_a_re_anchor_adds_only_newer_events(states, journal, reinstalled, timed):
-    states.start(timed=timed, **journal)
+    states.start(timed=timed, rising=True, **journal)
     _publish_and_compact(states)
     if reinstalled:
         states.bridge.call("uninstall")
@@ -61,32 +62,50 @@ def test_a_re_anchor_adds_only_newer_events(states, journal, reinstalled, timed)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("timed", [False, True])
-def test_without_the_records_row_a_time_or_the_operator_decides(states, timed):
-    states.start(timed=timed)
+@pytest.mark.parametrize("journal", [{}, _TRIGGER], ids=["log", "trigger"])
+def test_with_random_ids_the_operator_may_trust_the_tables_order(states, journal):
+    states.start(**journal)
+    _publish_and_compact(states)
+    states.bridge.call("uninstall")
+    _write_more(states)
+    with pytest.raises(AssertionError, match=_ASKS):
+        states.reanchor()
+    assert states.reanchor("--if-unknown", "publish") == _ADDED
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("evidence", [None, "time", "id"])
+def test_without_the_records_row_a_time_an_id_or_the_operator_decides(states, evidence):
+    if evidence == "id":
+        states.sql("ALTER TABLE outbox ADD n serial")
+    columns = {"columns": {"id": "n", "event_id": "n"}} if evidence == "id" else {}
+    states.start(timed=evidence == "time", **columns)
     states.change(a=[1])
     states.drain()
     states.sql("DELETE FROM outbox")
     states.lose_slot()
     states.change(a=[2])
-    if not timed:
-        with pytest.raises(AssertionError, match=r"older or newer[\s\S]*--if-unknown publish"):
+    if evidence == "time":
+        states.sql("UPDATE outbox SET at = at + interval '1 minute'")
+    if not evidence:
+        with pytest.raises(AssertionError, match=_ASKS):
             states.reanchor()
-    assert states.reanchor(*() if timed else ("--if-unknown", "publish")) == [("a", 2)]
+    assert states.reanchor(*() if evidence else ("--if-unknown", "publish")) == [("a", 2)]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("timed", [False, True])
-def test_on_mysql_random_ids_show_no_order(tmp_path, logged_url, kafka, app, timed):
+@pytest.mark.parametrize("rising", [False, True])
+def test_on_mysql_only_rising_ids_show_the_order(tmp_path, logged_url, kafka, app, rising):
     states = States(tmp_path, logged_url, kafka.bootstrap_servers, app)
-    states.start(timed=timed)
+    states.start(rising=rising)
     _publish_and_compact(states)
-    assert states.verified() == {"superseded": 9, "compared": 3}
+    without_record = {"superseded": 9} if rising else {"superseded": 2, "unknown_order": 7}
+    assert states.verified() == {**without_record, "compared": 3}
     states.bridge.call("uninstall")
-    if not timed:
-        with pytest.raises(AssertionError, match="older or newer"):
+    if not rising:
+        with pytest.raises(AssertionError, match=_ASKS):
             states.reanchor()
-    assert states.reanchor(*() if timed else ("--if-unknown", "skip")) == []
+    assert states.reanchor(*() if rising else ("--if-unknown", "skip")) == []
 
 
 @pytest.mark.parametrize("journal", [{}, _slow(_TRIGGER)], ids=["log", "trigger"])
@@ -124,7 +143,7 @@ def test_a_tombstones_row_goes_only_with_the_older_rows(any_states):
 def test_a_second_replay_does_not_pass_over_a_tombstone_that_has_gone(states):
     first, second = (f"{states.app}--replay-{n}" for n in (1, 2))
     Administrator(states.servers).create_topic(first, {"cleanup.policy": "compact"})
-    states.start(timed=True)
+    states.start(rising=True)
     states.change(gone=[1])
     states.drain()
     states.bridge.run("replay", "--to", first)

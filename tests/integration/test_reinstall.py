@@ -141,9 +141,9 @@ def test_a_switch_between_trigger_and_log_publishes_each_event_once(
     configure(to_log)
     assert "also installed" not in outbox.bridge.call("init")
     outbox.add("a", "c")
-    if to_log:
-        assert "3 rows have the key" in outbox.bridge.end_of_call(*_REANCHOR, "--drop-events").err
-    outbox.bridge.call(*_REANCHOR, "--drop-events", "--if-unknown", "skip")
+    if to_log and not timestamp:  # the trigger's records have no event id, so only a time tells
+        assert "3 rows may be" in outbox.bridge.end_of_call(*_REANCHOR, "--drop-events").err
+    outbox.bridge.call(*_REANCHOR, "--drop-events", *() if timestamp else ("--if-unknown", "skip"))
     outbox.add("a")
     outbox.drain()
     assert outbox.values() == outbox.written

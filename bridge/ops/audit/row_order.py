@@ -6,6 +6,8 @@ from contextlib import closing
 from bridge.core.compare.order import OrderFacts
 from bridge.core.model.rows import JournalRow
 from bridge.journals.registry import renumbering_of, trigger_numbers_events
+from bridge.layouts import reference
+from bridge.ops.audit.topics import integer_of
 from bridge.ops.context import JournalContext
 
 __all__ = ["RowOrder"]
@@ -16,12 +18,18 @@ class RowOrder:
 
     All do, except those that `bridge init` has given to the rows of an outbox table.
 
+    Attributes:
+        id_header: the header that has `columns.id`; None if the records lack it.
+
     Raises:
         BridgeError: the database cannot be read.
     """
 
     def __init__(self, context: JournalContext) -> None:
         self._layout = context.journal.effective_layout
+        rising_id = self._layout.id
+        is_published = rising_id is not None and rising_id in self._layout.headers
+        self.id_header = reference(rising_id or "").header if is_published else None
         self._lists_backfill = context.journal.capabilities.numbers_events
         self._copied_by_init = None
         if trigger_numbers_events(context.config, context.name):
@@ -47,6 +55,10 @@ class RowOrder:
         if self._copied_by_init is not None and stored <= self._copied_by_init:
             return self._listed(stored, time_ms)
         return OrderFacts(stored, predates_init=False, time_ms=time_ms)
+
+    def published_id(self, row: JournalRow) -> int | None:
+        """Return the row's rising id, if its records have that in the header `id_header`."""
+        return integer_of(dict(row.metadata).get(self.id_header or "", ""))
 
     def _listed(self, position: int, time_ms: int | None) -> OrderFacts:
         return OrderFacts.of_listed(position, time_ms, has_rising_id=bool(self._layout.id))

@@ -23,6 +23,7 @@ from bridge.ops.context import JournalContext
 __all__ = [
     "TopicRecord",
     "are_topics_known",
+    "integer_of",
     "journal_topics",
     "read_messages",
     "read_records",
@@ -49,6 +50,7 @@ class TopicRecord(NamedTuple):
         event_id: the digest of the header ``id``, if a Debezium connector or another source wrote
             the record; of a relay's record, that of the header that was requested.
         is_foreign: its headers show that the journal's relay did not write it.
+        integer_id: the value of the requested header, if that is an integer.
     """
 
     topic: str
@@ -62,6 +64,7 @@ class TopicRecord(NamedTuple):
     other_key: bytes | None = None
     event_id: int | None = None
     is_foreign: bool = False
+    integer_id: int | None = None
 
 
 def read_records(
@@ -150,8 +153,16 @@ def record_of(
     late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
     other_key = None if key == pid else key
-    own_id = event_id_digest(headers.get(id_header) or b"") if id_header else None
-    return TopicRecord(*at, pid, number, late, problem, content, other_key, own_id)
+    if id_header is None:
+        return TopicRecord(*at, pid, number, late, problem, content, other_key)
+    id_text = headers.get(id_header) or b""
+    ids = event_id_digest(id_text), False, integer_of(id_text)
+    return TopicRecord(*at, pid, number, late, problem, content, other_key, *ids)
+
+
+def integer_of(text: str | bytes) -> int | None:
+    """Return the value of a header that holds a row's id; None unless it is a 64-bit integer."""
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= 18 else None
 
 
 def _foreign(

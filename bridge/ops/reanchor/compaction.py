@@ -27,13 +27,13 @@ __all__ = ["SupersededEvents"]
 
 _TABLES = """
 CREATE TABLE events (
-  topic TEXT, pid BLOB, rank INTEGER, seq INTEGER, time INTEGER,
+  topic TEXT, pid BLOB, rank INTEGER, seq INTEGER, time INTEGER, published_id INTEGER,
   has_record INTEGER, record_nr INTEGER, is_tombstone INTEGER,
   order_nr INTEGER, predates_init INTEGER, rising_id INTEGER, order_time INTEGER);
 CREATE TABLE doubtful (
   topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (topic, pid, seq)) WITHOUT ROWID;
 """
-_ADD = "INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_ADD = "INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _WITHOUT_RECORD = "SELECT * FROM events WHERE NOT has_record ORDER BY topic, pid, rank"
 _OF_KEY = "SELECT * FROM events WHERE topic = ? AND pid = ?"
 _LAST_RECORDED = f"{_OF_KEY} AND has_record ORDER BY record_nr DESC, rank DESC LIMIT 1"
@@ -46,6 +46,7 @@ class _Event(NamedTuple):
     Attributes:
         rank: its place in the order of publishing, which for listed rows is the table's order.
         time_ms: also that of its commit or its copy, if the table has no time column.
+        published_id: its rising id, if records have that too.
     """
 
     topic: str
@@ -53,6 +54,7 @@ class _Event(NamedTuple):
     rank: int
     sequence_nr: int
     time_ms: int | None
+    published_id: int | None
     has_record: bool
     order: OrderFacts
 
@@ -88,7 +90,8 @@ class SupersededEvents(TempDatabase):
         self._added += 1
         rank = row.sequence_nr if self._keeps_numbers else self._added
         event = topic, persistence_id_bytes(row.persistence_id), rank, row.sequence_nr, time_ms
-        self._rows(_ADD, (*event, has_record, record_nr, row in self._tombstones, *order))
+        record = self._row_order.published_id(row), has_record, record_nr, row in self._tombstones
+        self._rows(_ADD, (*event, *record, *order))
 
     def decide(self, index: TopicIndex, placement: Placement, retention: Retention) -> None:
         """Make the index count the events that must not be published as present."""
@@ -159,20 +162,26 @@ class SupersededEvents(TempDatabase):
         return Answer.of(event.time_ms > last.time_ms)
 
     def _is_newly_numbered(self, event: _Event, last: LastRecord) -> bool:
-        """Return whether the log or the trigger has numbered an event after a record."""
+        """Return whether a rising id, the log or the trigger puts an event after a record.
+
+        A lower number shows nothing here, since the ids may have restarted after that record.
+        """
+        own_id, records_id = (OrderFacts(rising_id=n) for n in (event.published_id, last.rising_id))
+        if is_later(own_id, records_id) is Answer.YES:
+            return True
         if self._reads_log:
             return not event.order.predates_init
-        return (
-            is_later(event.order, self._row_order.of_number(last.sequence_nr, None)) is Answer.YES
-        )
+        record = self._row_order.of_number(last.sequence_nr, None)
+        return is_later(event.order, record) is Answer.YES
 
     def _events(self, query: str, *values: object) -> Iterator[_Event]:
         return map(_event, self._select(query, values))
 
 
 def _event(columns: tuple[Any, ...]) -> _Event:
-    topic, pid, rank, number, time_ms, has_record, _record_nr, _is_tombstone, *order = columns
-    return _Event(topic, pid, rank, number, time_ms, has_record, OrderFacts(*order))
+    """Convert a row of `events`, without the two columns that only select anchors."""
+    own, order = columns[:7], columns[9:]
+    return _Event._make((*own, OrderFacts(*order)))
 
 
 def _ends_for_sure(events: Sequence[_Event]) -> bool:

@@ -105,7 +105,8 @@ def compare_with_topics(
 def _index_records(context: JournalContext, topics: TopicState, skips_unknown: bool) -> TopicIndex:
     _log.info("reading_topics", records=sum(end - at for at, end in topics.spans.values()))
     source = context.source if topics.cut_over else None
-    records = read_records(context.brokers.settings, topics.spans, parts=True, source=source)
+    settings, id_header = context.brokers.settings, RowOrder(context).id_header
+    records = read_records(settings, topics.spans, parts=True, id_header=id_header, source=source)
     return TopicIndex(records, unknown_is_same=skips_unknown)
 
 

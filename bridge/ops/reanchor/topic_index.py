@@ -18,7 +18,7 @@ _UNKNOWN, _MATCHED, _REPLACED = range(3)
 _TABLES = """
 CREATE TABLE found (
   pid BLOB, topic TEXT, seq INTEGER, part INTEGER, off INTEGER, state INTEGER, late INTEGER,
-  payload INTEGER, type INTEGER, time INTEGER);
+  payload INTEGER, type INTEGER, time INTEGER, rising_id INTEGER);
 CREATE TABLE foreign_keys (topic TEXT, key BLOB, PRIMARY KEY (topic, key)) WITHOUT ROWID;
 CREATE TABLE event_ids (topic TEXT, id INTEGER, PRIMARY KEY (topic, id)) WITHOUT ROWID;
 CREATE TABLE skipped (
@@ -41,6 +41,9 @@ UNION ALL SELECT 1 FROM skipped WHERE pid = ?1 AND topic = ?2 AND seq > ?3 LIMIT
 _IS_SETTLED = """
 SELECT 1 FROM skipped WHERE pid = ?1 AND topic = ?2 AND seq = ?3
 UNION ALL SELECT 1 FROM confirmed WHERE pid = ?1 AND topic = ?2 AND seq = ?3
+"""
+_LAST_RECORD = """
+SELECT seq, time, rising_id FROM found WHERE pid = ? AND topic = ? ORDER BY off DESC LIMIT 1
 """
 _EARLIER = "SELECT part FROM found WHERE pid = ? AND topic = ? AND seq < ? AND NOT late LIMIT 1"
 _EXPLAIN = f"""
@@ -87,6 +90,7 @@ class LastRecord(NamedTuple):
 
     sequence_nr: int
     time_ms: int | None
+    rising_id: int | None
 
 
 class LostRecord(NamedTuple):
@@ -117,7 +121,7 @@ class TopicIndex(TempDatabase):
                 self._add_foreign(group)
             else:
                 self._insert(
-                    "INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, group)
+                    "INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, group)
                 )
         self._rows(_INDEX)
 
@@ -134,8 +138,7 @@ class TopicIndex(TempDatabase):
 
     def last_record(self, pid: bytes, topic: str) -> LastRecord | None:
         """Return an entity's last record from a relay, if it has one."""
-        query = "SELECT seq, time FROM found WHERE pid = ? AND topic = ? ORDER BY off DESC LIMIT 1"
-        return next(map(LastRecord._make, self._rows(query, (pid, topic))), None)
+        return next(map(LastRecord._make, self._rows(_LAST_RECORD, (pid, topic))), None)
 
     def add_event_ids(self, ids: Iterable[tuple[str, int]]) -> None:
         """Store the topic and id digest of events that a Debezium connector has published."""
@@ -243,5 +246,6 @@ class TopicIndex(TempDatabase):
 
 def _row(record: TopicRecord) -> tuple[object, ...]:
     content = record.parts or (None, None, None)
+    event = record.key, record.topic, record.sequence_nr
     location = record.partition, record.offset
-    return record.key, record.topic, record.sequence_nr, *location, _UNKNOWN, record.late, *content
+    return *event, *location, _UNKNOWN, record.late, *content, record.integer_id

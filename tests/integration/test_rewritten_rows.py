@@ -1,0 +1,135 @@
+"""A row whose payload was changed is still its record's event. A row with a reused id is not."""
+
+import json
+
+import pytest
+
+from tests.integration import backups
+from tests.integration.cleaning import left_by_clean_up
+from tests.integration.poller import DATABASES, PolledOutbox, url_of
+
+_REWRITE = "UPDATE outbox SET body = CONCAT(body, ' ')"
+_UNTIMED = {"timestamp": None}
+
+
+@pytest.fixture(params=DATABASES)
+def outbox(request, tmp_path, kafka, app):
+    return PolledOutbox(tmp_path, url_of(request, request.param), kafka.bootstrap_servers, app)
+
+
+def _publish(outbox, *keys, log=True, columns=None, **journal):
+    outbox.configure_for(log=log, columns={"sent": False, **(columns or {})}, **journal)
+    outbox.bridge.call("init")
+    outbox.add(*keys)
+    outbox.bridge.call("relay", "--until-caught-up")
+
+
+def _reanchor(outbox, *flags):
+    """Return how the command has ended, and the kind and key of each line of its report."""
+    file = outbox.bridge.config.with_name("report.jsonl")
+    outbox.bridge.call("init")
+    ended = outbox.bridge.end_of_call(
+        "cursors", "reanchor", "--yes", "--drop-events", "--report", str(file), *flags
+    )
+    lines = map(json.loads, file.read_text().splitlines())
+    return ended, sorted((line["kind"], line["persistence_id"]) for line in lines)
+
+
+def _lose_track(outbox, *, log):
+    if log:
+        backups.lose_log(outbox)
+    else:
+        outbox.bridge.call("uninstall", "--drop-events")
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
+def test_a_reanchor_publishes_no_rewritten_row_again(outbox, log):
+    _publish(outbox, "a", "b", log=log, columns={"headers": ["id"]})
+    outbox.sql(_REWRITE)
+    _lose_track(outbox, log=log)
+    outbox.add("a")
+    ended, report = _reanchor(outbox)
+    assert ended.code == 0, ended.err
+    assert [key for kind, key in report if kind != "rewritten"] == ["a"]
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
+def test_without_a_time_the_operator_decides_about_rewritten_rows(outbox, log):
+    _publish(outbox, "a", "b", log=log, columns=_UNTIMED)
+    outbox.sql(_REWRITE)
+    _lose_track(outbox, log=log)
+    outbox.add("c")
+    ended, report = _reanchor(outbox)
+    assert (ended.code, "--if-unknown skip" in ended.err) == (6, True)
+    assert report == [("missing", "c"), ("unknown_id", "a"), ("unknown_id", "b")]
+    assert _reanchor(outbox, "--if-unknown", "skip")[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+def test_by_number_takes_the_event_id_for_proof(outbox):
+    _publish(outbox, "a", columns=_UNTIMED)
+    outbox.sql(_REWRITE)
+    backups.lose_log(outbox)
+    ended, report = _reanchor(outbox, "--by-number")
+    assert (ended.code, report, outbox.consumed()) == (0, [], {"a": [0]})
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("timed", [True, False])
+def test_a_row_with_a_reused_id_is_a_new_event(outbox, timed):
+    _publish(outbox, "a", columns={} if timed else _UNTIMED)
+    outbox.sql(f"TRUNCATE outbox{' RESTART IDENTITY' if outbox.is_postgres else ''}")
+    outbox.add("a")
+    backups.lose_log(outbox)
+    ended, report = _reanchor(outbox)
+    assert (ended.code, report) == (
+        (0, [("missing", "a")]) if timed else (6, [("unknown_id", "a")])
+    )
+    if not timed:
+        assert _reanchor(outbox, "--if-unknown", "publish")[0].code == 0
+    assert outbox.consumed() == {"a": [0, 1]}
+
+
+@pytest.mark.slow
+def test_a_rewritten_row_that_the_log_still_has_is_published_once(outbox):
+    _publish(outbox, "a")
+    outbox.add("b")
+    outbox.sql(_REWRITE)
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+def test_rows_that_share_an_event_id_are_not_taken_for_one(outbox):
+    outbox.sql("ALTER TABLE outbox ADD cause char(32) DEFAULT '0123456789abcdef0123456789abcdef'")
+    _publish(outbox, "a", columns={**_UNTIMED, "event_id": "cause"})
+    outbox.add("a")
+    backups.lose_log(outbox)
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == {"a": [0, 1]}
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("timed", [True, False])
+def test_verify_gives_a_rewritten_row_a_receipt_only_on_proof(outbox, timed):
+    _publish(outbox, "a", columns={} if timed else _UNTIMED, delete_after_ms=0)
+    outbox.sql(_REWRITE)
+    report = outbox.bridge.end_of_call("verify", "--write-receipts", "--json").json
+    [changed] = report["examples"]["changed"]
+    assert ("--if-unknown" in changed["detail"]) is not timed
+    assert left_by_clean_up(outbox) == ([] if timed else ["a"])
+
+
+@pytest.mark.slow
+def test_the_repair_of_a_trigger_names_the_way_around_rewritten_rows(outbox):
+    _publish(outbox, "a", log=False, columns={"headers": ["id"]})
+    outbox.sql(_REWRITE, f"DROP TRIGGER bridge_outbox_copy{' ON outbox' * outbox.is_postgres}")
+    outbox.add("b")
+    assert "`bridge uninstall --drop-events`" in outbox.bridge.end_of_run("init").err
+    outbox.bridge.call("uninstall", "--drop-events")
+    assert _reanchor(outbox)[0].code == 0
+    assert outbox.consumed() == outbox.written
