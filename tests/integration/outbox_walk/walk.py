@@ -60,15 +60,27 @@ class Walk:
             operator.compact_topic: 5 if self._outbox.compacted else 0,
             operator.back_up: 1,
             operator.restore: 1.5,
-            operator.reanchor: 2,
+            operator.reanchor: 1,
             operator.write_receipts: 1,
-            operator.replay: 3,
+            operator.replay: 2,
         }
 
     def _take_step(self, weights: Weights) -> None:
         [step] = self._rng.choices(list(weights), list(weights.values()))
         self.trace.append(step.__name__.lstrip("_"))
         step()
+        if step in self._misleading_steps() and self._rng.random() < 0.5:
+            self._take_step({self._operator.reanchor: 3, self._operator.replay: 1})
+
+    def _misleading_steps(self) -> list[Callable[[], None]]:
+        """Return the steps that do harm only through a later comparison of rows and records."""
+        application = self._application
+        return [
+            application.rewrite_payloads,
+            application.redact_payloads,
+            application.restart_ids,
+            self._operator.compact_topic,
+        ]
 
     def _install(self) -> None:
         """Start with rows for the backfill."""
