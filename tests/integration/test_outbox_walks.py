@@ -15,6 +15,8 @@ from tests.tiers import slow
 pytestmark = pytest.mark.timeout(600)
 
 _STEPS = 10
+_EVERYDAY_SEEDS = (16, 7)
+"""PostgreSQL's log with random ids, and MariaDB's trigger; both with a compacted topic."""
 
 
 def _seeds():
@@ -23,7 +25,7 @@ def _seeds():
     if walks := os.environ.get("WALKS"):
         first = int(os.environ.get("FIRST") or 0)
         return range(first, first + int(walks))
-    return [0, 2, *slow(1, 3)]
+    return [*_EVERYDAY_SEEDS, *slow(0, 1, 2, 3)]
 
 
 @pytest.mark.parametrize("seed", _seeds(), ids=lambda seed: f"{seed}-{Variant.of(seed)}")
