@@ -64,7 +64,8 @@ class JournalStatus:
         cursor: the cursor that lags most; None if none was committed yet, or it is lost.
         shards: the cursors of all shards.
         relays: the members of the relay group; None during a rebalance.
-        lag: committed but unpublished rows; None without a position, or if the query failed.
+        lag: committed but unpublished rows; None without a position in this database, or if the
+            query failed.
         blockers: open transactions with uncommitted rows; None if they cannot be listed.
         identity_ok: whether the database matches the cursor; None without a cursor.
         bypassed: rows that the trigger or other capture missed, up to `BYPASSED_LIMIT`.
@@ -230,7 +231,8 @@ class _Collector:
             limit = self._context.journal.kept_log_max_bytes
             found = retained_wal_problems(self._context.name, status.kept_log, limit)
             self._problems += [what for what, _ in found]
-        if cursor is not None or not self._problems:
+        # A position says nothing about the rows of another database than its own.
+        if status.identity_ok or not self._problems:
             status.lag = unpublished_rows(self._context, health, cursor)
         if cursor is not None and status.lag is not None and status.lag.rows:
             self._problems += _too_many_missing(self._context.name, cursor.position)

@@ -14,17 +14,19 @@ from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.slot import require_retained, require_slot
+from bridge.journals.postgres.wal.slot import reader_of, require_retained, require_slot
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.conversion import LoggedKey, WalRowConverter
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
 from bridge.journals.postgres.wal.stream.reader import WalReader
 from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
+from bridge.journals.shared.restores.witness import mismatch
 
 __all__ = ["pending_digests", "pending_rows"]
 
 _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 _WHOLE_VALUES = replace(_BLOCK, event=EventLimits(payload_bytes=2**32, metadata_bytes=2**32))
+_ASK_CHECK = "run `bridge check --connect`, which names the cause and the remedy"
 
 T = TypeVar("T")
 
@@ -39,7 +41,7 @@ def pending_rows(
         before: read up to this LSN whatever the slot has, even if it lacks rows.
 
     Raises:
-        OperatorError: some of that WAL is no longer available.
+        OperatorError: some of that WAL is no longer available, or the WAL ends before it.
     """
     return _pending(url, label, table, position, WalRowConverter.keys, _BLOCK, before)
 
@@ -73,6 +75,10 @@ def _pending(
         barrier = DurabilityBarrier(0)
         barrier.wait_for_current(conn)
         until = database.slot_status().flushed
+        if start.lsn > until:  # the reader would wait until the server has written that much
+            raise mismatch(
+                reader_of(table), f"its log ends before the cursor's {start}", _ASK_CHECK
+            )
         messages = bool(table.message_prefix)
         open_stream = partial(WalStream, url, label, database.slot, messages=messages)
         schemas = SchemaNames(database, open_stream)
