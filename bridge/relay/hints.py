@@ -4,7 +4,7 @@ import re
 
 from bridge.config import Config
 from bridge.errors import BridgeError
-from bridge.journals.shared.restores.witness import IF_LOG_GAP
+from bridge.journals.shared.restores.witness import IF_LOG_GAP, OWN_APP
 
 __all__ = ["complete_hint"]
 
@@ -13,6 +13,8 @@ _FOR_ONE_JOURNAL = re.compile(
     r"`(bridge (?:init|uninstall|relay|pause|resume|cut-over|cursors|topics)"
     r"(?![^`]*--journal)[^`]*)`"
 )
+_REINSTALL = "run {uninstall}, change `app`, and run `bridge init`"
+_DROP_EVENTS = "`bridge uninstall --drop-events` (which gives up the events of deleted rows)"
 _IF_UNKNOWN = "If reanchor asks about old rows, add `--if-unknown publish` or `--if-unknown skip`"
 _IF_NO_START = "If reanchor refuses `start: now`, set `start: beginning` to publish old rows too"
 
@@ -29,6 +31,10 @@ def complete_hint(error: BridgeError, config: Config, name: str) -> None:
         if journal.start == "now" and not journal.capabilities.numbers_events:
             hint += f". {_IF_NO_START}"
         hint += f". {_IF_UNKNOWN}"
+    # A slot belongs to its app, and would stay behind. But `uninstall` drops bridge's own journal.
+    if journal.capabilities.reads_log and journal.layout != "bridge":
+        uninstall = _DROP_EVENTS if journal.capabilities.numbers_events else "`bridge uninstall`"
+        hint = hint.replace(f"{OWN_APP}.", f"{OWN_APP}: {_REINSTALL.format(uninstall=uninstall)}.")
     if len(config.journals) > 1:
         hint = _FOR_ONE_JOURNAL.sub(rf"`\1 --journal {name}`", hint)
     error.hint = hint or None

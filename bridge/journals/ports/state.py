@@ -10,7 +10,7 @@ from typing import Protocol, Self, TypeVar, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
 
-__all__ = ["Conn", "JsonStateValue", "ReplicatedTable", "StateChange", "StateTable"]
+__all__ = ["Conn", "JsonStateValue", "KnowsUse", "ReplicatedTable", "StateChange", "StateTable"]
 
 Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
 
@@ -51,6 +51,14 @@ class ReplicatedTable(Protocol[Conn]):
 
     def missing_log(self, conn: Conn, timeline: int, log: str, /) -> str | None:
         """Return why the server may lack part of `timeline` up to `log`; None if it has it all."""
+
+
+@runtime_checkable
+class KnowsUse(Protocol[Conn]):
+    """A `StateTable` that can distinguish a new installation from one that has lost witnesses."""
+
+    def is_unused(self, conn: Conn, /) -> bool:
+        """Return whether nothing shows that this relay has run since bridge was installed."""
 
 
 @dataclass(frozen=True, slots=True)

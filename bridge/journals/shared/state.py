@@ -11,6 +11,7 @@ from bridge.core.model.positions import Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.ports.state import Conn, StateTable
+from bridge.journals.shared.log.gap import LOG_GAP_KEY, unread_flag
 from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["CHECKPOINT_KEY", "SqlState"]
@@ -67,6 +68,12 @@ class SqlState(StateTable[Conn]):
 
     def read(self, conn: Conn, /) -> dict[str, str]:
         return self.get_all(conn)
+
+    def is_unused(self, conn: Conn, /) -> bool:
+        """Implement `KnowsUse`."""
+        # A repair by `bridge init` deletes the witnesses, but keeps the checkpoint or notes a gap.
+        has_history = self.get(conn, CHECKPOINT_KEY) or self.get(conn, LOG_GAP_KEY)
+        return not has_history and bool(unread_flag(self.read(conn)))
 
     def all_values(self, conn: Conn, key: str) -> list[str]:
         """Return the values that all relays and tables have for this key."""

@@ -9,9 +9,9 @@ from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, SetupError
-from bridge.journals.ports.health import JournalHealth
+from bridge.journals.ports.health import JournalHealth, Lag
 from bridge.journals.registry import open_outbox_table
-from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
+from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR, ExplainedProblem
 from bridge.kafka.admin.topic_requirements import missing_topic, topic_risks, uneven_partitions
 from bridge.kafka.admin.topics import cursor_topic_name, heads_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import Brokers
@@ -38,6 +38,7 @@ from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
 from bridge.ops.topic_plan import TAG_ROWS
+from bridge.relay.hints import complete_hint
 from bridge.relay.start_check import ignored_start, require_first_cursor
 from bridge.relay.take_over import TakeOver
 
@@ -125,10 +126,14 @@ class _JournalTopics:
             except OperatorError as e:
                 yield result_of_error(self._about, e)
                 return
-            yield from self._check_cursors(found, health)
+            problems = (identity_mismatch(self._context, health, each.cursor) for each in found)
+            mismatch = next(filter(None, problems), None)
+            yield from self._check_cursors(found, health, mismatch)
             yield from self._check_routing(found)
             cursor = furthest_behind(one.cursor for one in found)
-            yield from self._check_tag_topics(cursor, health, tag_topics)
+            # A position says nothing about the rows of another database than its own.
+            waiting = None if mismatch else unpublished_rows(self._context, health, cursor)
+            yield from self._check_tag_topics(cursor, waiting, tag_topics)
 
     def _check_retained_wal(self, health: JournalHealth) -> Iterator[CheckResult]:
         kept, limit = health.kept_log(), self._context.journal.kept_log_max_bytes
@@ -189,7 +194,7 @@ class _JournalTopics:
             yield CheckResult("warning", self._about, what, hint)
 
     def _check_cursors(
-        self, found: list[CommittedCursor], health: JournalHealth
+        self, found: list[CommittedCursor], health: JournalHealth, mismatch: str | None
     ) -> Iterator[CheckResult]:
         if not found:
             yield from catch_errors(self._about, self._check_first_start())
@@ -200,16 +205,20 @@ class _JournalTopics:
             what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
             hint = "set relay.shards to that, or change it with `bridge cursors reshard`"
             yield CheckResult("error", self._about, what, hint)
-        problems = (identity_mismatch(self._context, health, one.cursor) for one in found)
-        problem = next((one for one in problems if one is not None), None)
-        if problem is not None:
-            reads_log = self._context.journal.capabilities.reads_log
-            hint = f"run `bridge init`, then {REANCHOR}. {IF_LOG_GAP}" if reads_log else REANCHOR
-            yield CheckResult("error", self._about, problem, hint)
+        if mismatch is not None:
+            yield CheckResult("error", self._about, mismatch, self._remedy(mismatch))
             return
         yield CheckResult("ok", self._about, "the database matches the cursor")
         if refusal := id_reuse_problem(self._context, health, found[0].cursor):
             yield result_of_error(self._about, refusal)
+
+    def _remedy(self, mismatch: str) -> str | None:
+        if isinstance(mismatch, ExplainedProblem):
+            error = OperatorError(mismatch, mismatch.hint, code="database-changed")
+            complete_hint(error, self._context.config, self._context.name)
+            return error.hint
+        reads_log = self._context.journal.capabilities.reads_log
+        return f"run `bridge init`, then {REANCHOR}. {IF_LOG_GAP}" if reads_log else REANCHOR
 
     def _check_first_start(self) -> Iterator[CheckResult]:
         require_first_cursor(self._context.config, self._context.name)
@@ -236,7 +245,7 @@ class _JournalTopics:
             yield CheckResult("warning", self._about, sign, hint)
 
     def _check_tag_topics(
-        self, cursor: Cursor | None, health: JournalHealth, tag_topics: set[str]
+        self, cursor: Cursor | None, waiting: Lag | None, tag_topics: set[str]
     ) -> Iterator[CheckResult]:
         stored = cursor.topics if cursor else ()
         known = {topic.name for topic in stored}
@@ -251,7 +260,6 @@ class _JournalTopics:
             yield from self._check_poller(facts[name] for name in sorted(facts.keys() - internal))
         yield from self._check_new_topics(sorted(tag_topics - known - found.keys()))
         event_times = self._context.config.records_of(self._context.name).timestamp == "event"
-        waiting = unpublished_rows(self._context, health, cursor)
         for topic, settings in (found[name] for name in sorted(found.keys() - internal)):
             if problem := uneven_partitions(topic, self._context.config.relay.shards):
                 yield CheckResult(

@@ -18,6 +18,7 @@ _SECRETS: Final = {
     "DB_PASSWORD": r"(://[^:/@]*:)[^/]+(?=@)|([?&]passw(?:or)?d=)[^&]*",
     "DB_SSL_PASSWORD": r"([?&]ssl_?(?:key_)?password=)[^&]*()",
 }
+_OWN_APP: Final = "# each service that uses these brokers needs its own"
 _CLEAN_UP: Final = "deletes published rows of this age; only if nothing else reads them"
 # Helm reads YAML 1.1, in which these words are no strings.
 _PLAIN: Final = re.compile(r'(?!(?i:y|n|yes|no|on|off)$)[A-Za-z_$/][\w$.:/@{}"-]*')
@@ -52,10 +53,12 @@ def proposal_yaml(
         if (age := proposal.delete_after_ms) is not None:
             line = f"delete_after_ms: {age}  # {_CLEAN_UP}"
             journal.yaml_set_comment_before_after_key("topics", line, indent=4 if url else 6)
-    document = settings.document(journal) | {"app": _scalar(settings.app)}
-    if url is None:
-        document = {"config": document, "secretMounts": [secret], "init": {"enabled": True}}
-    return commented_yaml(report, document)
+    document = CommentedMap(settings.document(journal) | {"app": _scalar(settings.app)})
+    document.yaml_add_eol_comment(_OWN_APP, "app", column=0)
+    if url is not None:
+        return commented_yaml(report, document)
+    values = {"config": document, "secretMounts": [secret], "init": {"enabled": True}}
+    return commented_yaml(report, values)
 
 
 def _section(guesses: Guesses) -> CommentedMap:

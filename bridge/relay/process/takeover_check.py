@@ -20,7 +20,7 @@ from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_health, open_installer
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.restores.witness import REANCHOR
+from bridge.journals.shared.restores.witness import REANCHOR, ExplainedProblem
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import cursor_store, routing_of
@@ -85,6 +85,8 @@ class TakeoverCheck:
                 latest = cursor_store(self._config, self._journal, cursor.shard).latest
                 if problem := confirmed_mismatch(health, cursor, latest):
                     hint = f"check the journal's url; if it is right, {REANCHOR}"
+                    if isinstance(problem, ExplainedProblem):
+                        hint = f"check the journal's url. {problem.hint}"
                     raise OperatorError(problem, hint, code="database-changed")
 
 

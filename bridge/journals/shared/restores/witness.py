@@ -15,11 +15,11 @@ renewed again, which happens only after a re-anchoring or a reset of the topics.
 import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Generic
+from typing import ClassVar, Generic
 
 from bridge.core.model.cursor import JournalIdentity
-from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.ports.state import Conn, ReplicatedTable, StateTable
+from bridge.errors import BridgeError, OperatorError, UnavailableError
+from bridge.journals.ports.state import Conn, KnowsUse, ReplicatedTable, StateTable
 
 __all__ = [
     "AFTER_FLUSH",
@@ -27,9 +27,12 @@ __all__ = [
     "FLUSHED_KEY",
     "IF_LOG_GAP",
     "NO_TIMELINE",
+    "OWN_APP",
     "REANCHOR",
+    "ExplainedProblem",
     "FlushedError",
     "FlushedProblem",
+    "UnusedProblem",
     "Witness",
     "mismatch",
     "new_token",
@@ -47,6 +50,21 @@ REANCHOR = (
 _OR_UPGRADED = (
     f"run `bridge init`, then {REANCHOR}. After PostgreSQL's `pg_upgrade`, run `bridge init` and "
     "`bridge cursors reanchor --same-history` instead"
+)
+
+OWN_APP = "give this one an `app` of its own"
+
+_UNUSED = (
+    "no relay has run here since `bridge init`. The cursor in Kafka is from an earlier "
+    "installation (before `bridge uninstall`, or in a database that was recreated or restored), or "
+    "from another service with the same `app`"
+)
+# The other service comes first: a re-anchor would take its cursor, and stop its relays.
+_IF_UNUSED = (
+    "If another service has the same `app`, as when their databases have the same name, leave its "
+    f"cursor alone, and {OWN_APP}. Otherwise run `bridge init`, then `bridge cursors reanchor`, "
+    "which publishes the events that the topics lack. To start afresh instead, delete the "
+    "journal's topics, including the internal ones"
 )
 
 NO_TIMELINE = 0
@@ -69,10 +87,29 @@ class FlushedError(OperatorError):
     """Django's `flush` has emptied the journal, so a re-anchoring alone is no remedy."""
 
 
-class FlushedProblem(str):
+class _UnusedError(OperatorError):
+    """The cursor belongs to another installation, which may be that of another service."""
+
+
+class ExplainedProblem(str):
+    """A result of `Witness.problem` whose remedy is `hint`, and not simply a re-anchoring."""
+
+    __slots__ = ()
+    hint: ClassVar[str]
+
+
+class FlushedProblem(ExplainedProblem):
     """The description of a `FlushedError`, which `Witness.problem` returns in its place."""
 
     __slots__ = ()
+    hint = AFTER_FLUSH
+
+
+class UnusedProblem(ExplainedProblem):
+    """No relay has run on this installation, so no cursor can be its own."""
+
+    __slots__ = ()
+    hint = _IF_UNUSED
 
 
 def new_token() -> str:
@@ -96,9 +133,25 @@ class Witness(Generic[Conn]):
         Raises:
             OperatorError: the cursor was written for another database, or for a later state.
         """
-        found = self.table.identity(conn, expected)
         if expected is None:
-            return self._with_log(conn, self.renew(conn, found))
+            return self._with_log(conn, self.renew(conn, self.table.identity(conn, None)))
+        try:
+            return self._verified(conn, expected)
+        except BridgeError as e:
+            if e.code != "database-changed" or not self._is_other_installation(conn, expected):
+                raise
+            # A mismatch reads "subject: finding: presumed cause". Only the cause is another one.
+            finding = ": ".join(e.what.split(": ")[:2])
+            raise _UnusedError(f"{finding}; {_UNUSED}", _IF_UNUSED, code=e.code) from e
+
+    def _is_other_installation(self, conn: Conn, expected: JournalIdentity) -> bool:
+        stored = self.table.read(conn)
+        if stored.get(FLUSHED_KEY) or expected.witness in _witnesses(stored):
+            return False
+        return isinstance(self.table, KnowsUse) and self.table.is_unused(conn)
+
+    def _verified(self, conn: Conn, expected: JournalIdentity) -> JournalIdentity:
+        found = self.table.identity(conn, expected)
         if found.system == expected.system and found.timeline != expected.timeline:
             expected = self._after_switch_over(conn, expected, found.timeline)
         stored = self.table.read(conn)
@@ -114,6 +167,8 @@ class Witness(Generic[Conn]):
             self.establish(conn, expected)
         except FlushedError as e:
             return FlushedProblem(e.what)
+        except _UnusedError as e:
+            return UnusedProblem(e.what)
         except OperatorError as e:
             return e.what
         return None
