@@ -19,6 +19,7 @@ from bridge.kafka.consume.tail import last_records
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
+from bridge.relay.former_app import OtherRelays
 
 __all__ = ["TakeOver"]
 
@@ -49,7 +50,7 @@ class TakeOver:
                 require_empty_topics(self._brokers.topics, self._names, f"{config.app}--")
                 return
             note = _note_in(table)
-            self._require_foreign_topics(table.tags(_TAG_ROWS, config.topics.max_topics), note)
+            self._require_foreign_topics(table, note)
             if sent is not None:
                 self._require_stopped_poller(sent, note, table.marks())
                 self._require_no_older_states(table)
@@ -75,14 +76,20 @@ class TakeOver:
                 return f"another producer has written to topic {topic.name} after `bridge init`"
         return None
 
-    def _require_foreign_topics(self, tags: Sequence[str], note: PollerNote | None) -> None:
+    def _require_foreign_topics(self, table: OutboxTable, note: PollerNote | None) -> None:
+        tags = table.tags(_TAG_ROWS, self._config.topics.max_topics)
         self._require_same_names(self._names.of_tags(tuple(tags)))
+        other_relays = OtherRelays(self._config, self._name)
         for topic in self._brokers.topics.facts(self._topics(tags)).values():
-            records = self._keys_and_headers(topic)
-            if any(map(self._is_own, records)):
-                raise cursor_lost(topic.name)
+            records = []
+            for record in last_records(self._brokers.settings, [topic]):
+                if self._is_own(record):
+                    raise cursor_lost(topic.name)
+                other_relays.add(record)
+                records.append(record._replace(value=None))
             self._require_placement(topic, records)
             self._warn_of_other_producer(topic, records, note)
+        other_relays.require_other_events(table)
 
     def _require_same_names(self, topics: Iterable[str]) -> None:
         """A poller does not escape a tag, so consumers may be waiting on another topic."""
