@@ -22,6 +22,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
     from bridge.ops import install  # noqa: PLC0415 - slow
+    from bridge.ops.check.configuration import trigger_order_remark  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_installer(state.config, name)
@@ -33,7 +34,8 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     click.echo(f"journal {name}: installed")
     where = install.placement(state.config.journals[name], installer)
     other = install.other_installation(state.config, name, installer)
-    for remark in filter(None, (left_out, unchecked, where, other)):
+    order = trigger_order_remark(state.config, name)
+    for remark in filter(None, (left_out, unchecked, where, other, order)):
         click.echo(f"journal {name}: {remark}")
 
 
@@ -63,7 +65,8 @@ def uninstall(
     for removed in removal.objects:
         click.echo(f"journal {name}: removed {removed}")
     dropped = removal.lost and f"dropped {removal.lost}"
-    for remark in filter(None, (dropped, removal.unknown, removal.parked, "uninstalled")):
+    remarks = (dropped, removal.unknown, *removal.in_kafka, "uninstalled")
+    for remark in filter(None, remarks):
         click.echo(f"journal {name}: {remark}")
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from bridge.config import Config, Journal
+from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import BackfillPosition, Position
@@ -17,6 +18,13 @@ from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.start import RecordsStart
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_verify_source
+from bridge.journals.shared.restores.witness import NO_TIMELINE, UnusedProblem, new_token
+from bridge.kafka.admin.topics import (
+    cursor_topic_name,
+    dead_letter_topic_name,
+    heads_topic_name,
+    parked_topic_name,
+)
 from bridge.ops.context import JournalContext
 from bridge.ops.dlq.listing import summary_of
 from bridge.ops.status.collect import LAG_LIMIT
@@ -29,6 +37,9 @@ _DRAIN = (
     "run `bridge relay --until-caught-up` for each app that reads the journal; or add "
     "--drop-events if the events may stay unpublished"
 )
+_CONTINUE = "to continue them later, run `bridge init` and `bridge cursors reanchor`"
+_AFRESH = "to start afresh, delete them, except those that another service uses"
+_NOT_OWN = "no relay has run on this installation, so they may be those of another service"
 _NO_CURSORS = (
     "cannot know whether every row is published, because the cursors cannot be read{cause}; the "
     "table keeps its rows"
@@ -44,13 +55,13 @@ class Removal:
         lost: describes the unpublished events that were dropped, if there were any.
         unknown: describes events that may have been lost earlier: with the log or the trigger, or
             before the backfill; and rows that could not be checked.
-        parked: describes the parked events, or why they cannot be counted; None if there are none.
+        in_kafka: remarks on the parked events and the topics, which stay.
     """
 
     objects: list[str]
     lost: str | None
     unknown: str | None = None
-    parked: str | None = None
+    in_kafka: Sequence[str] = ()
 
 
 def uninstall_journal(
@@ -82,12 +93,13 @@ def uninstall_journal(
     if context.journal.install is not None and any("bridge_state" in one for one in before):
         unknown = _missed_by_trigger(installer)
     remarks = (unknown, _lost_from_backfill(context, installer), rows.unknown)
+    advice = _second_attempt(context)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
     removed = [one for one in before if one not in after]
     may_have_run = removed or not context.journal.capabilities.has_commit_order
-    parked = _parked_events(context) if may_have_run else None
-    return Removal(removed, at_risk, "; ".join(filter(None, remarks)) or None, parked)
+    in_kafka = _left_in_kafka(context, advice) if may_have_run else ()
+    return Removal(removed, at_risk, "; ".join(filter(None, remarks)) or None, in_kafka)
 
 
 @dataclass(frozen=True)
@@ -139,13 +151,42 @@ def _is_drained(journal: Journal, installer: Installer, outbox: OutboxSize | Non
     return journal.start == "now"
 
 
-def _parked_events(context: JournalContext) -> str | None:
+def _second_attempt(context: JournalContext) -> str:
+    """Say what to do with the topics: their cursor stops the relay of a later installation."""
+    journal = context.journal
+    if not journal.capabilities.has_commit_order:
+        return _AFRESH
+    # Only a mismatch shows whether a relay has run. No cursor is read: the brokers may be down.
+    unknown = JournalIdentity("", NO_TIMELINE, new_token())
+    with suppress(BridgeError), closing(context.open_health()) as health:
+        if isinstance(health.identity_problem(unknown), UnusedProblem):
+            return _NOT_OWN
+    can_continue = journal.layout != "bridge" and journal.start == "beginning"
+    return f"{_CONTINUE}; {_AFRESH}" if can_continue else _AFRESH
+
+
+def _left_in_kafka(context: JournalContext, advice: str) -> list[str]:
+    """Describe the parked events, and the topics that stay."""
+    app, name = context.config.app, context.name
+    namers = (cursor_topic_name, parked_topic_name, dead_letter_topic_name, heads_topic_name)
     try:
-        count = summary_of(context.ledger()).events
+        parked = summary_of(context.ledger()).events
+        internal = sorted(context.topics.facts([topic_name(app, name) for topic_name in namers]))
     except BridgeError as e:
-        return f"cannot know whether events are parked ({e.what}); `bridge dlq list` shows them"
-    if not count:
-        return None
+        return [
+            f"cannot know whether events are parked ({e.what}); `bridge dlq list` shows them",
+            f"Kafka keeps its topics, including the internal ones, {app}--{name}--*",
+        ]
+    if not internal:
+        return []
+    used: set[str] = set()
+    with suppress(BridgeError):  # a lost cursor names no topic
+        used = {topic.name for found in context.cursors() for topic in found.cursor.topics}
+    kept = f"Kafka keeps the topics {', '.join([*sorted(used.difference(internal)), *internal])}"
+    return [_parked_events(context, parked), kept, advice] if parked else [kept, advice]
+
+
+def _parked_events(context: JournalContext, count: int) -> str:
     source = "whose rows the journal still has"
     if context.journal.capabilities.numbers_events:
         source = "that have a complete copy there"
