@@ -84,10 +84,23 @@ def test_the_readme_publishes_the_record_that_it_shows(database_url, kafka, app,
     assert numbers.sub("", printed) == numbers.sub("", shown.strip()), printed
 
 
+def _require_read_model_and_clean_up(printed, database_url):
+    (expected,) = code_blocks(_GUIDE, "text")
+    _, read_model, clean_up = printed.partition(expected)
+    assert read_model, printed
+    assert all(line.startswith("journal ") for line in clean_up.splitlines()), clean_up
+    assert "removed replication slot" in clean_up
+    assert clean_up.count("Kafka keeps the topics") == clean_up.count(": uninstalled\n") == 2
+    with psycopg.connect(database_url) as conn:
+        slots = "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()"
+        assert conn.execute(slots).fetchall() == []
+        assert conn.execute("SELECT pubname FROM pg_publication").fetchall() == []
+        assert conn.execute("SELECT tgname FROM pg_trigger WHERE NOT tgisinternal").fetchall() == []
+
+
 def test_getting_started_ends_with_the_printed_read_model(database_url, kafka, app, tmp_path):
     _, script = _guide(database_url, kafka, app)
-    (expected,) = code_blocks(_GUIDE, "text")
-    assert _run(script, tmp_path).endswith(expected)
+    _require_read_model_and_clean_up(_run(script, tmp_path), database_url)
 
 
 def test_the_insert_for_other_languages_is_an_event(database_url, app, tmp_path):
@@ -114,8 +127,7 @@ def test_the_insert_for_other_languages_is_an_event(database_url, app, tmp_path)
 @pytest.mark.timeout(900)
 def test_getting_started_works_with_its_own_installation(database_url, kafka, app, checkout):
     install, script = _guide(database_url, kafka, app)
-    (expected,) = code_blocks(_GUIDE, "text")
-    assert _run(install + script, checkout, PYTHONPATH="").endswith(expected)
+    _require_read_model_and_clean_up(_run(install + script, checkout, PYTHONPATH=""), database_url)
 
 
 def test_the_readme_runs_the_demo_and_the_tests(checkout):
