@@ -69,7 +69,7 @@ _LOOK_BACK = (100, 10_000, 1_000_000)
 _QUIET_S = 600.0
 _VERIFY = (
     "delete any rows that `bridge verify` lists as missing, insert them again, and run `bridge "
-    "acknowledge`. Sessions that write should use binlog_format = ROW"
+    f"acknowledge {LossCause.STATEMENT.key}`. Sessions that write should use binlog_format = ROW"
 )
 
 
