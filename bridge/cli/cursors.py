@@ -235,7 +235,7 @@ def seal(state: CliState, journal: str | None, accepted: tuple[str, ...], *, yes
 )
 @click.option(
     "--report",
-    type=click.File("w", encoding="utf-8"),
+    type=click.File("w", encoding="utf-8", lazy=False),  # so that no earlier report stays
     help="Write every difference to this file, one JSON object per line.",
 )
 @pass_state
