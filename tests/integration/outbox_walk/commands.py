@@ -18,6 +18,7 @@ _REPORTS_LOSS = re.compile(
     r"|part of the log (that )?cannot be read|were deleted or changed after `bridge init`"
 )
 _COMMAND = re.compile(r"`bridge ((?:init|uninstall|cursors (?:reanchor|accept-routing))[^`]*)`")
+_WARNS_OF_REWRITTEN_ROWS = "A published row whose payload was changed since looks like a missed one"
 _UNORDERED_KEY = re.compile(r"several events of '([^']+)', and nothing shows their order")
 
 
@@ -53,6 +54,7 @@ class Commands:
             ended = self.run(*command, *answer, depth=depth)
             if ended.code == 0:
                 self._judge(command, decision)
+                self._heed_warning(ended, depth + 1)
                 return ended, decision
             error, hint = _error_of(ended.err)
             self._ledger.note(f"{error} -> {hint}", depth + 1)
@@ -99,6 +101,18 @@ class Commands:
                 event.may_be_superseded |= is_reanchor and not event.is_published
         if is_reanchor or command[0] == "relay":
             self._oracle.judge_new_records(decision)
+
+    def _heed_warning(self, ended: Ended, depth: int) -> None:
+        """Install again if `init` says so: it has taken the rewritten rows for missed ones."""
+        said = " ".join(f"{ended.out}{ended.err}".split())
+        if _WARNS_OF_REWRITTEN_ROWS not in said:
+            return
+        if not any(event.is_changed and event.has_row for event in self._ledger.events):
+            return
+        assert depth <= 2 * _MAX_DEPTH, "the warnings lead in a circle"
+        self.obey("uninstall", "--drop-events", depth=depth)
+        self.obey("init", depth=depth)
+        self.obey(*_REANCHOR, "--yes", depth=depth)
 
     def _follow(self, hint: str, refused: tuple[str, ...], depth: int) -> None:
         named = dict.fromkeys(tuple(shlex.split(words)) for words in _COMMAND.findall(hint))

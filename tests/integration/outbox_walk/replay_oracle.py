@@ -12,6 +12,8 @@ from tests.integration.outbox_walk.oracle import Decision, Delivery
 from tests.integration.outbox_walk.table import WalkedOutbox
 
 _REASONS_OF_ROWS = ("parked", "discarded", "repeated", "unavailable")
+_REASONS_OF_UNROUTED_ROWS = ("without_topic", "parked", "unavailable")
+_MARKED_ROW_IS_UNCOUNTED = "the poller's row is neither replayed nor counted"
 
 
 class ReplayOracle:
@@ -53,11 +55,16 @@ class ReplayOracle:
         has_row = MARKED in self._outbox.numbers_in_table()
         if MARKED in self._copies:
             assert includes_sent, "the poller's row is replayed without --include-sent"
+        elif has_row and self._outbox.topics[0] not in self._outbox.included:
+            included = self._outbox.included
+            unrouted = [e for e in self._ledger.events if e.stream.topic not in included]
+            stored = sum(event.has_row for event in unrouted)
+            counted = sum(self._counts[reason] for reason in _REASONS_OF_UNROUTED_ROWS)
+            assert self._counts["marked_sent"] or counted > stored, _MARKED_ROW_IS_UNCOUNTED
         elif has_row and not includes_sent:
-            assert self._counts["marked_sent"] == 1, "the poller's row is not counted"
+            assert self._counts["marked_sent"] == 1, _MARKED_ROW_IS_UNCOUNTED
         elif has_row:
-            is_counted = self._counts["unavailable"] or self._counts["without_topic"]
-            assert is_counted, "the poller's row is neither replayed nor counted"
+            assert self._counts["unavailable"], _MARKED_ROW_IS_UNCOUNTED
 
     def judge_absences(self, retained: list[Delivery]) -> None:
         """Compare the counts with the absent events; `retained` are the journal's records."""
@@ -68,7 +75,7 @@ class ReplayOracle:
         unrouted = [event for event in stored if event.stream.topic not in included]
         routed = [event for event in stored if event.stream.topic in included]
         deleted = [event for event in absent if not event.has_row and event.number in with_record]
-        self._require_count(unrouted, "without_topic", "parked", "unavailable")
+        self._require_count(unrouted, *_REASONS_OF_UNROUTED_ROWS)
         self._require_count(routed, *_REASONS_OF_ROWS)
         self._require_count(stored, "without_topic", *_REASONS_OF_ROWS)
         self._require_count(deleted, "deleted", "unavailable")
