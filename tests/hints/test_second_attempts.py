@@ -144,7 +144,7 @@ def _named_topics(printed):
     return re.search(r"Kafka keeps the topics (.*)", printed)[1].split(", ")
 
 
-@pytest.mark.parametrize("source", ["postgresql-log", pytest.param("mariadb-log", marks=_SLOW)])
+@each_source("postgresql-log", "mariadb-trigger")
 def test_a_new_app_repeats_no_row_and_can_continue_the_topic(first):
     first.bridge.call("uninstall", "--drop-events")
     former = first.app
@@ -230,6 +230,17 @@ def test_uninstall_names_the_topics_whose_deletion_allows_a_fresh_start(first):
         Administrator(first.servers).delete_topic(topic)
     first.drain()
     assert first.verified() == {"compared": 3}
+
+
+@each_source()
+def test_a_topic_that_was_kept_without_its_cursor_can_be_continued(first):
+    for topic in _named_topics(first.bridge.call("uninstall"))[1:]:
+        Administrator(first.servers).delete_topic(topic)
+    first.add(4)
+    first.install()
+    assert first.follow(first.refusal("cursor-lost")[1], "Else restore")
+    first.drain()
+    assert first.numbers() == [1, 2, 3, 4]
 
 
 @each_source("postgresql-log")

@@ -76,7 +76,7 @@ def trigger_history(
 ) -> TriggerHistory:
     """Detect an earlier installation, and give the rows the numbers that it has published."""
     stored = renumbering_of(context.config, context.name)
-    is_unread = _is_unread(context)
+    is_unread = _is_unread(context, cursors)
     if stored is not None or not is_unread:
         return TriggerHistory(is_unread, stored.offset if stored else None)
     if trigger_numbers_events(context.config, context.name):
@@ -93,12 +93,16 @@ def trigger_history(
     return TriggerHistory(is_other)
 
 
-def _is_unread(context: JournalContext) -> bool:
+def _is_unread(context: JournalContext, cursors: Sequence[Cursor]) -> bool:
     """Return whether the journal has a trigger's outbox that this app has never read."""
     if (state := open_outbox_state(context.config, context.name)) is None:
         return False
     with closing(state):
-        return not state.is_registered()
+        if not state.is_registered():
+            return True
+        # A first start registers before it checks the topics, and may then have been refused.
+        is_first = not cursors and trigger_numbers_events(context.config, context.name)
+        return is_first and not state.has_had_cursor()
 
 
 class EarlierEvents(EventNumbers):

@@ -62,6 +62,11 @@ class SqlOutbox(LazyConnection[Handle]):
         with self._session() as conn:
             return self._state.checkpoint(conn) is not None
 
+    def has_had_cursor(self) -> bool:
+        """Return whether this reader has committed a cursor, which a refused start does not."""
+        with self._session() as conn:
+            return self._witness.was_committed(conn)
+
     def renumbering(self) -> Renumbering | None:
         """Return what `renumber` has stored for this reader."""
         with self._session() as conn:
