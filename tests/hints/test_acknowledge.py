@@ -20,7 +20,6 @@ _NO_HINTS = (
     "docs/reference/cli.md",
     "docs/decisions/",
     "CHANGELOG.md",
-    "docs/operations/upgrade.md",
 )
 """These describe the command, and advise nobody to run it."""
 

@@ -49,7 +49,7 @@ def cursor_lost(topic: str) -> OperatorError:
     """Return the error for a tag topic with records that no cursor accounts for."""
     return OperatorError(
         f"topic {topic} holds records, but there is no cursor: "
-        "the cursor is lost, or another producer writes to the topic",
+        "the cursor is lost, `app` was changed, or another producer writes to the topic",
         "starting over would publish events twice. If the records are Debezium's, stop the "
         "connector and run `bridge cut-over`. If they are those of a poller that bridge replaces, "
         "set `columns.sent`. Else restore the cursor topic, or run `bridge cursors reanchor`, "

@@ -16,7 +16,7 @@ from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import TopicRecord, read_records
 from bridge.ops.context import JournalContext
 
-__all__ = ["KNOWN_EVENTS", "EventNumbers", "KnownEvent", "Match", "Source"]
+__all__ = ["KNOWN_EVENTS", "EventMatch", "EventNumbers", "EventOrigin", "KnownEvent"]
 
 _TABLES = """
 CREATE TABLE known (
@@ -41,7 +41,7 @@ _NO_ID = event_id_digest(b"")
 _NO_PAYLOAD = stored_digests(b"", {})[0]
 
 
-class Source(IntEnum):
+class EventOrigin(IntEnum):
     """Where an event was found."""
 
     RECORD = 0
@@ -65,7 +65,7 @@ class KnownEvent(NamedTuple):
     facts: RecordFacts
 
 
-class Match(NamedTuple):
+class EventMatch(NamedTuple):
     """Whether a row is a known event.
 
     Attributes:
@@ -114,12 +114,14 @@ class EventNumbers(TempDatabase):
         is_debezium = context.config.records_of(context.name).format == "debezium"
         cut_over = context.cut_over(context.ledger().notes)
         own = context.source if cut_over else None
-        self._add_topics(topics, ID_HEADER if is_debezium else self._header, Source.RECORD, own)
-        self._add_topics([context.dead_letter_topic], self._header, Source.DEAD_LETTER)
+        self._add_topics(
+            topics, ID_HEADER if is_debezium else self._header, EventOrigin.RECORD, own
+        )
+        self._add_topics([context.dead_letter_topic], self._header, EventOrigin.DEAD_LETTER)
         for topic, pid, number, event_id in cut_over.events() if cut_over else ():
-            self._rows(_ADD, (pid, topic, number, Source.CUT_OVER, event_id, None, None, None))
+            self._rows(_ADD, (pid, topic, number, EventOrigin.CUT_OVER, event_id, None, None, None))
 
-    def match(self, persistence_id: bytes, row: RowFacts, tags: tuple[str, ...]) -> Match:
+    def match(self, persistence_id: bytes, row: RowFacts, tags: tuple[str, ...]) -> EventMatch:
         """Find a row among all known events.
 
         Rows of two tables can have the same id, so an event in the row's own topic comes first.
@@ -129,29 +131,31 @@ class EventNumbers(TempDatabase):
         in_own_topic = self._best(row, (event for event in candidates if event.topic in own_topic))
         return self._best(row, candidates) if in_own_topic.answer is Answer.NO else in_own_topic
 
-    def match_published(self, persistence_id: bytes, row: RowFacts, topic: str | None) -> Match:
+    def match_published(
+        self, persistence_id: bytes, row: RowFacts, topic: str | None
+    ) -> EventMatch:
         """Find a row among a topic's records and the parked events."""
         published = (
             event
             for event in self._known(_CANDIDATES, persistence_id, row.id, row.payload)
-            if event.source == Source.DEAD_LETTER
-            or (event.source == Source.RECORD and event.topic == topic)
+            if event.source == EventOrigin.DEAD_LETTER
+            or (event.source == EventOrigin.RECORD and event.topic == topic)
         )
         return self._best(row, published)
 
-    def match_logged(self, persistence_id: bytes, row: RowFacts) -> Match:
+    def match_logged(self, persistence_id: bytes, row: RowFacts) -> EventMatch:
         """Find a row among the events of `add_rows`."""
         candidates = self._known(_CANDIDATES, persistence_id, row.id, row.payload)
-        return self._best(row, (event for event in candidates if event.source == Source.LOG))
+        return self._best(row, (event for event in candidates if event.source == EventOrigin.LOG))
 
-    def _best(self, row: RowFacts, candidates: Iterable[KnownEvent]) -> Match:
+    def _best(self, row: RowFacts, candidates: Iterable[KnownEvent]) -> EventMatch:
         """Return the likeliest candidate; after the ids have restarted, a row can have several."""
         answers = [(self._answer(row, event), event) for event in candidates]
         possible = [(answer, event) for answer, event in answers if answer is not Answer.NO]
         if not possible:
-            return Match(Answer.NO)
+            return EventMatch(Answer.NO)
         answer, event = min(possible, key=lambda pair: _doubts(row, *pair))
-        match = Match(answer, event.number, is_rewritten(row, event.facts))
+        match = EventMatch(answer, event.number, is_rewritten(row, event.facts))
         if not (match.is_rewritten or event.has_row):
             self._rows("UPDATE known SET has_row = true WHERE rowid = ?", (event.rowid,))
         return match
@@ -164,7 +168,7 @@ class EventNumbers(TempDatabase):
         if event.has_row:  # so two rows share an event id, and this is the other one
             return Answer.NO
         # The row may have been corrected, to take the place of a parked event that is discarded.
-        return Answer.UNKNOWN if event.source == Source.DEAD_LETTER else answer
+        return Answer.UNKNOWN if event.source == EventOrigin.DEAD_LETTER else answer
 
     def _known(self, query: str, *values: object) -> Iterator[KnownEvent]:
         for rowid, topic, number, source, has_row, *facts in self._select(query, values):
@@ -173,11 +177,11 @@ class EventNumbers(TempDatabase):
     def _pending_entry(self, row: JournalRow) -> tuple[object, ...]:
         facts = self.facts_of(row, row.timestamp_ms)
         topic = next(iter(self._names.of_tags(row.tags)), None)
-        event = persistence_id_bytes(row.persistence_id), topic, row.sequence_nr, Source.LOG
+        event = persistence_id_bytes(row.persistence_id), topic, row.sequence_nr, EventOrigin.LOG
         return *event, facts.id, facts.payload, facts.event_type, facts.time_ms
 
     def _add_topics(
-        self, names: Iterable[str], header: str, source: Source, own: bytes | None = None
+        self, names: Iterable[str], header: str, source: EventOrigin, own: bytes | None = None
     ) -> None:
         settings, spans = self._context.brokers.settings, self._context.whole_topics(names)
         records = read_records(settings, spans, parts=True, id_header=header, source=own)
@@ -185,9 +189,9 @@ class EventNumbers(TempDatabase):
         self._insert(_ADD, (_record_entry(record, source) for record in numbered))
 
 
-def _record_entry(record: TopicRecord, source: Source) -> tuple[object, ...]:
+def _record_entry(record: TopicRecord, source: EventOrigin) -> tuple[object, ...]:
     payload, event_type, time_ms = record.parts or (None, None, None)
-    if source is Source.DEAD_LETTER and payload == _NO_PAYLOAD:  # it omits a large payload
+    if source is EventOrigin.DEAD_LETTER and payload == _NO_PAYLOAD:  # it omits a large payload
         payload = None
     event_id = None if record.event_id == _NO_ID else record.event_id
     event = record.key, record.topic, record.sequence_nr, source

@@ -11,7 +11,7 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
 from bridge.ops.audit.event_facts import numbered_facts, with_content
-from bridge.ops.audit.event_numbers import EventNumbers, Match
+from bridge.ops.audit.event_numbers import EventMatch, EventNumbers
 from bridge.ops.audit.journal_rows import event_id_of
 from bridge.ops.reanchor.topic_index import Presence, TopicIndex
 
@@ -121,9 +121,9 @@ class MissingRecordFilter:
             return Presence.YES
         return Presence.UNKNOWN if match.answer is Answer.UNKNOWN else by_number
 
-    def _by_event_id(self, row: JournalRow, topic: str | None, time_ms: int | None) -> Match:
+    def _by_event_id(self, row: JournalRow, topic: str | None, time_ms: int | None) -> EventMatch:
         if (numbers := self._renumbered) is None:
-            return Match(Answer.NO)
+            return EventMatch(Answer.NO)
         pid = persistence_id_bytes(row.persistence_id)
         if self._by_number:
             by_id = numbers.match_published(pid, numbers.id_facts_of(row), topic)

@@ -17,7 +17,7 @@ from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
 from bridge.journals.shared.trigger.renumbering import Renumbering
-from bridge.ops.audit.event_numbers import KNOWN_EVENTS, EventNumbers, KnownEvent, Source
+from bridge.ops.audit.event_numbers import KNOWN_EVENTS, EventNumbers, EventOrigin, KnownEvent
 from bridge.ops.audit.journal_rows import id_column, rows_from
 from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.start_point import StartPoint
@@ -187,7 +187,9 @@ class EarlierEvents(EventNumbers):
             if answer is Answer.NO:
                 continue
             # Nothing is published for a parked event, whose row stays parked under its number.
-            is_parked = event.source == Source.DEAD_LETTER and not is_rewritten(row, event.facts)
+            is_parked = event.source == EventOrigin.DEAD_LETTER and not is_rewritten(
+                row, event.facts
+            )
             is_certain = answer is Answer.YES or is_parked
             self._rows("DELETE FROM known WHERE pid = ? AND number = ?", (pid, event.number))
             entry = stored, event.number, is_certain

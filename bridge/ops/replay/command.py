@@ -29,7 +29,7 @@ from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.replay.deleted_events import PublishedEvents
 from bridge.ops.replay.report import ReplayCounts
-from bridge.ops.replay.selection import EventFilter, Selection
+from bridge.ops.replay.selection import EventFilter, RowSelection
 from bridge.ops.replay.spool import RowSpool
 from bridge.ops.replay.table_rows import TableRows
 from bridge.relay.shard_factory import BATCH_BYTES
@@ -64,7 +64,7 @@ class Replay:
         self._wanted = wanted
         self._includes_marked = includes_marked
         self._if_unknown = if_unknown
-        self._selection = Selection(wanted)
+        self._selection = RowSelection(wanted)
         self._journal = WholeJournal(context, self._refusal)
         self._ledger = context.ledger()
         self._has_topic = lru_cache(context.names.routes)

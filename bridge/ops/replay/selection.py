@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
 
-__all__ = ["EventFilter", "Selection"]
+__all__ = ["EventFilter", "RowSelection"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class EventFilter:
         return self.since_ms is not None or self.until_ms is not None
 
 
-class Selection:
+class RowSelection:
     """Applies an `EventFilter` to rows, and notes which of its keys and tags have matched."""
 
     def __init__(self, wanted: EventFilter) -> None:

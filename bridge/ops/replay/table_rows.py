@@ -25,7 +25,7 @@ from bridge.ops.audit.journal_rows import rows_from, slowest_of
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.audit.topics import journal_topics
 from bridge.ops.context import JournalContext
-from bridge.ops.replay.selection import Selection
+from bridge.ops.replay.selection import RowSelection
 
 __all__ = ["TableRows"]
 
@@ -85,7 +85,7 @@ class TableRows(EventNumbers):
     def __init__(
         self,
         context: JournalContext,
-        selection: Selection,
+        selection: RowSelection,
         *,
         includes_marked: bool,
         sends_unknown: bool,
@@ -170,14 +170,15 @@ class TableRows(EventNumbers):
         pid = persistence_id_bytes(row.persistence_id)
         time_ms = row.timestamp_ms if self._layout.timestamp else None
         answer, number, is_rewritten = self.match(pid, self.facts_of(row, time_ms), row.tags)
-        is_selected = self._selection.matches(row) and self._names.routes(row.tags)
+        has_topic = self._names.routes(row.tags)
+        is_selected = self._selection.matches(row) and has_topic
         is_triggers = not (self._reads_log or is_marked)
         self.rewritten += is_triggers and is_rewritten
         reason = None
         if is_triggers and not is_rewritten:
             reason = "read_elsewhere"
         # A marked row that a relay has published is not the poller's.
-        elif is_marked and answer is not Answer.YES and not self._includes_marked:
+        elif is_marked and has_topic and answer is not Answer.YES and not self._includes_marked:
             reason = "marked_sent"
         elif answer is Answer.UNKNOWN and is_selected:
             reason = "unknown_id"
@@ -190,6 +191,8 @@ class TableRows(EventNumbers):
         The rows before such a row count too, so that the rest is an unbroken end of the history.
         """
         unnumbered = [row for row in rows if row.number is None]
+        if unnumbered and self._has_expired(unnumbered[0].persistence_id):
+            raise self._numbered_otherwise()
         numbered = [row for row in rows if row.number is not None]
         relayed = [row for row in numbered if (row.number or 0) >= self._first_relayed]
         first_by_tags = {row.tags: row for row in reversed(relayed)}.values()
@@ -236,11 +239,13 @@ class TableRows(EventNumbers):
     def _with_substitute(self, row: JournalRow) -> JournalRow:
         """Number the row after all earlier ones; raise if another event has that number."""
         self._substitute += 1
-        pid = persistence_id_bytes(row.persistence_id)
-        has_expired = self._rows("SELECT 1 FROM expired WHERE pid = ?", (pid,))
+        has_expired = self._has_expired(persistence_id_bytes(row.persistence_id))
         if has_expired or self._known_time(row, self._substitute) is not None:
             raise self._numbered_otherwise()
         return with_fields(row, sequence_nr=self._substitute)
+
+    def _has_expired(self, pid: bytes) -> bool:
+        return bool(self._rows("SELECT 1 FROM expired WHERE pid = ?", (pid,)))
 
     def _numbered_otherwise(self) -> OperatorError:
         return OperatorError(

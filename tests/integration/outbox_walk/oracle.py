@@ -173,7 +173,10 @@ class Oracle:
             return True
         if event.stream.topic in self._outbox.compacted:
             return self._has_lost_its_tombstone(event)
-        return delivery.is_late or event.may_be_late or event.may_be_skipped
+        # A restore has brought back a row whose record went with a deleted topic. A re-anchor
+        # publishes that after all earlier records and, from the log, without `bridge_late`.
+        has_come_back = event.has_lost_its_topic and event.may_be_lost
+        return delivery.is_late or event.may_be_late or event.may_be_skipped or has_come_back
 
     # One stream.
 

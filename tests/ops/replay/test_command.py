@@ -101,6 +101,12 @@ def test_the_records_equal_the_originals(shop, record_format, publisher):
             "sent": 601,
             "parked": 0,
             "unavailable": 0,
+            **dict.fromkeys(("discarded", "marked_sent", "deleted", "without_topic"), 0),
+            **dict.fromkeys(("repeated", "unknown_order", "unknown_id", "unreadable"), 0),
+            "may_lack_more": False,
+            "unmatched_keys": [],
+            "unmatched_tags": [],
+            "complete": True,
         }
     assert_equals_originals(shop, "red", 601)
 
