@@ -24,9 +24,7 @@ __all__ = [
     "HEADER_FRAME",
     "LATE_HEADER",
     "OWN_HEADERS",
-    "TIME_INDEX",
     "TRANSACTION_HEADER",
-    "TYPE_INDEX",
     "Header",
     "HeaderFactory",
     "HeaderNameError",
@@ -53,9 +51,6 @@ FORMAT_HEADER = "bridge_format"
 
 DIGEST_HEADER = "bridge_digest"
 """Ties such a record, or a JSON null's tombstone, to its event; see `bridge.envelope.digest`."""
-
-TYPE_INDEX, TIME_INDEX = 3, 5
-"""The positions of the event's type and time among the headers that `HeaderFactory` builds."""
 
 OWN_HEADERS = 9
 """So many headers of a raw record precede its content type and its metadata."""

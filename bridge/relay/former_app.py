@@ -82,7 +82,7 @@ class OtherRelays:
             return
         if doubt := self._compare(table):
             _log.warning(
-                "install_warning",
+                "rows_may_repeat",
                 what=f"journal {self._name}: {doubt}",
                 hint="if they came from this table under another `app`, the relay publishes its "
                 "rows a second time. If they are another service's, nothing is wrong",

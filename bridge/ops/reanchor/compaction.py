@@ -166,7 +166,8 @@ class SupersededEvents(TempDatabase):
 
         A lower number shows nothing here, since the ids may have restarted after that record.
         """
-        own_id, records_id = (OrderFacts(rising_id=n) for n in (event.published_id, last.rising_id))
+        own_id = OrderFacts(rising_id=event.published_id)
+        records_id = OrderFacts(rising_id=last.rising_id)
         if is_later(own_id, records_id) is Answer.YES:
             return True
         if self._reads_log:

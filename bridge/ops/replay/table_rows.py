@@ -50,14 +50,15 @@ _NOTE_EXPIRED = """INSERT INTO expired
 SELECT pid FROM known WHERE number >= ? GROUP BY pid HAVING min(topic IS ?)"""
 _KEYS_WITH_SUBSTITUTES = """
 SELECT position, pid, number, is_marked, tags, time FROM rows
-WHERE is_selected AND coalesce(reason, 'unknown') LIKE 'unknown%'
+WHERE is_selected AND (reason IS NULL OR reason LIKE 'unknown%')
   AND pid IN (SELECT pid FROM rows WHERE number IS NULL) ORDER BY pid, position
 """
 _NOTE_UNKNOWN_ORDER = "UPDATE rows SET reason = 'unknown_order' WHERE position = ?"
 _REPEATED = """
-SELECT count(*) - (SELECT count(*) FROM (SELECT DISTINCT pid, number FROM rows WHERE {0}))
-FROM rows WHERE {0}
-""".format("is_selected AND number IS NOT NULL AND reason IS NULL")
+SELECT total(copies - 1) FROM (
+  SELECT count(*) AS copies FROM rows
+  WHERE is_selected AND number IS NOT NULL AND reason IS NULL GROUP BY pid, number)
+"""
 
 
 class _Row(NamedTuple):
@@ -152,9 +153,11 @@ class TableRows(EventNumbers):
         """Store the rows of the selected keys, the poller's first; return whether there are any."""
         context, done, stored = self._context, 0, 0
         limits = context.config.relay.page_limits.event
-        is_needed = {True: self._layout.sent is not None, False: with_unmarked}
+        marks = [True] if self._layout.sent else []
+        if with_unmarked:
+            marks.append(False)
         with closing(open_outbox_table(context.config, context.name)) as table:
-            for is_marked in filter(is_needed.get, (True, False)):
+            for is_marked in marks:
                 for page in table.events(limits, marked=is_marked):
                     wanted = list(filter(self._selection.has_key, page))
                     self._rows("INSERT INTO pages VALUES (?, ?)", (pickle.dumps(wanted), is_marked))
@@ -172,10 +175,10 @@ class TableRows(EventNumbers):
         answer, number, is_rewritten = self.match(pid, self.facts_of(row, time_ms), row.tags)
         has_topic = self._names.routes(row.tags)
         is_selected = self._selection.matches(row) and has_topic
-        is_triggers = not (self._reads_log or is_marked)
-        self.rewritten += is_triggers and is_rewritten
+        is_left_to_trigger = not (self._reads_log or is_marked)
+        self.rewritten += is_left_to_trigger and is_rewritten
         reason = None
-        if is_triggers and not is_rewritten:
+        if is_left_to_trigger and not is_rewritten:
             reason = "read_elsewhere"
         # A marked row that a relay has published is not the poller's.
         elif is_marked and has_topic and answer is not Answer.YES and not self._includes_marked:
