@@ -15,7 +15,7 @@ _FOR_ONE_JOURNAL = re.compile(
 )
 _REINSTALL = "run {uninstall}, change `app`, and run `bridge init`"
 _DROP_EVENTS = "`bridge uninstall --drop-events` (which gives up the events of deleted rows)"
-_IF_UNKNOWN = "If reanchor asks about old rows, add `--if-unknown publish` or `--if-unknown skip`"
+_IF_UNKNOWN = "If reanchor asks for a decision, add `--if-unknown publish` or `--if-unknown skip`"
 _IF_NO_START = "If reanchor refuses `start: now`, set `start: beginning` to publish old rows too"
 
 

@@ -160,6 +160,21 @@ def test_a_new_app_repeats_no_row_and_can_continue_the_topic(first):
     assert first.verified() == {"compared": 5}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["mariadb-trigger"])
+def test_a_new_app_continues_a_topic_that_two_installations_have_written(first):
+    first.bridge.call("uninstall", "--drop-events")
+    first.add(4)
+    first.bridge.call("init")
+    first.bridge.call("cursors", "reanchor", "--yes", "--if-unknown", "skip")
+    first.bridge.call("uninstall", "--drop-events")
+    first.rename()
+    first.add(5)
+    first.bridge.call("init")
+    assert first.follow(first.refusal("take-over-refused")[1], "to continue the topic")
+    assert first.numbers() == [1, 2, 3, 4, 5]
+
+
 @each_source()
 def test_a_new_app_starts_once_the_topic_is_deleted(first):
     first.bridge.call("uninstall", "--drop-events")

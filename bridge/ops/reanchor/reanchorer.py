@@ -63,9 +63,9 @@ _UNDECIDED = {
         "rows have no record in their compacted topic, and nothing shows which event of their key "
         "is the last: they have no rising id, and no times more than 5 s apart",
         "add `--if-unknown skip`, which leaves those keys as they are, or `--if-unknown publish`, "
-        "which trusts the table's order and may end a key on an older state. Then let the "
-        "application write each key's current state again; `--dry-run --report FILE` lists the "
-        "keys",
+        "which takes the table's order. That may be random, and end a key on an older state or "
+        "bring it back. Then let the application write each key's current state again; "
+        "`--dry-run --report FILE` lists the keys",
     ),
     Difference.UNKNOWN: (
         "events have no record, but the topics' first records were deleted, so it is unknown "

@@ -249,6 +249,7 @@ def _require_order(
             f"{table.table} holds several events of {shortened(repr(found[0][0]))}, and nothing "
             "shows their order",
             "delete those that another relay has published already, or name a column that rises "
-            "from event to event: `columns: {id: …}`",
+            "from event to event: `columns: {id: …}`. A first installation can also leave them out "
+            "with `start: now`, or publish them in an unknown order with `ordering: binlog`",
             code="install-conflict",
         )
