@@ -28,6 +28,7 @@ from bridge.ops.audit.whole_journal import WholeJournal, shown_key
 from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.replay.deleted_events import PublishedEvents
+from bridge.ops.replay.reinstalled_rows import misplaced_rows
 from bridge.ops.replay.report import ReplayCounts
 from bridge.ops.replay.selection import EventFilter, RowSelection
 from bridge.ops.replay.spool import RowSpool
@@ -115,6 +116,7 @@ class Replay:
         self.counts.unmatched_keys = self._selection.unmatched_keys()
         self.counts.unmatched_tags = self._selection.unmatched_tags()
         self._count_deleted(spool, published, progress)
+        self._restore_order(spool)
         spans = context.whole_topics([self._topic])
         settings = context.brokers.settings
         records = read_records(settings, spans, progress=progress, source=context.source)
@@ -132,6 +134,18 @@ class Replay:
             self.counts.deleted = spool.count_without_row(published.keys(progress))
         deletes_rows = self.counts.deleted > 0 or self._context.journal.delete_after_ms is not None
         self.counts.may_lack_more = deletes_rows and published.may_lack_events
+
+    def _restore_order(self, spool: RowSpool) -> None:
+        for key, number, is_certain in list(misplaced_rows(self._context, spool)):
+            if is_certain or self._if_unknown == "publish":
+                spool.renumber(key, number)
+                continue
+            spool.renumber(key, None)
+            self.counts.selected -= 1
+            self.counts.unknown_order += 1
+            name = key[0].decode(errors="replace")
+            if len(self._doubtful_keys) < _EXAMPLES and name not in self._doubtful_keys:
+                self._doubtful_keys.append(name)
 
     def _require_decided(self) -> None:
         unknown = self.counts.unknown_order + self.counts.unknown_id

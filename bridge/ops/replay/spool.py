@@ -31,13 +31,17 @@ _SELECT = f"""
 INSERT INTO events SELECT pid, seq, min(number) FROM seen GROUP BY pid, seq
 HAVING min(number) < {_LEFT_OUT} AND (NOT ? OR max(number) = {_LISTED})
 """
+_EVENTS = """
+SELECT pid, seq, EXISTS (SELECT 1 FROM published AS p WHERE (p.pid, p.seq) = (e.pid, e.seq))
+FROM events AS e ORDER BY pid, seq
+"""
 _OVERTAKEN = """
 SELECT pid, seq FROM (SELECT pid, max(seq) AS head FROM sent GROUP BY pid)
 CROSS JOIN events USING (pid) WHERE seq <= head
 """
 # An event moves back until it follows its entity's lower sequence numbers.
 _ORDERED = """
-SELECT number FROM events
+SELECT number, seq FROM events
 ORDER BY max(number) OVER (PARTITION BY pid ORDER BY seq ROWS UNBOUNDED PRECEDING), seq
 """
 
@@ -92,6 +96,18 @@ class RowSpool(TempDatabase):
         self._insert("INSERT INTO published VALUES (?, ?)", published)
         return self._count("FROM (SELECT * FROM published EXCEPT SELECT pid, seq FROM seen)")
 
+    def events(self) -> Iterator[tuple[bytes, int, bool]]:
+        """Yield the selected events by key, and whether `count_without_row` was given each."""
+        self._rows("CREATE INDEX published_event ON published (pid, seq)")
+        return self._select(_EVENTS)
+
+    def renumber(self, key: EncodedRowKey, sequence_nr: int | None) -> None:
+        """Send an event under another sequence number; with None, do not send it."""
+        if sequence_nr is None:
+            self._rows("DELETE FROM events WHERE (pid, seq) = (?, ?)", key)
+        else:
+            self._rows("UPDATE events SET seq = ? WHERE (pid, seq) = (?, ?)", (sequence_nr, *key))
+
     def drop(self, sent: Iterable[EncodedRowKey], *, with_earlier: bool) -> int:
         """Remove these events, and if asked their entities' earlier ones; return how many."""
         self._insert("INSERT OR IGNORE INTO sent VALUES (?, ?)", sent)
@@ -106,9 +122,10 @@ class RowSpool(TempDatabase):
     def pages(self, limits: PageLimits) -> Iterator[list[JournalRow]]:
         """Yield the remaining rows as they were added, but each entity's by sequence number."""
         page, size, load = [], 0, lru_cache(2)(self._chunk)
-        for (number,) in self._select(_ORDERED):
+        for number, sequence_nr in self._select(_ORDERED):
             rows, average_size = load(number // _CHUNK_ROWS)
-            page.append(rows[number % _CHUNK_ROWS])
+            row = rows[number % _CHUNK_ROWS]
+            page.append(row if row[1] == sequence_nr else row._replace(sequence_nr=sequence_nr))
             size += average_size
             if len(page) >= limits.max_rows or size >= limits.max_bytes:
                 yield page

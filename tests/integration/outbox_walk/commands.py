@@ -19,6 +19,9 @@ _REPORTS_LOSS = re.compile(
 )
 _COMMAND = re.compile(r"`bridge ((?:init|uninstall|cursors (?:reanchor|accept-routing))[^`]*)`")
 _WARNS_OF_REWRITTEN_ROWS = "A published row whose payload was changed since looks like a missed one"
+_NAMES_CHANGED_ROWS = re.compile(
+    r"not compared: .* rows bypassed the trigger .* payload was changed"
+)
 _UNORDERED_KEY = re.compile(r"several events of '([^']+)', and nothing shows their order")
 
 
@@ -88,6 +91,9 @@ class Commands:
             self._ledger.note(f"reports a loss: {found[0]}", 2)
             for event in events:
                 event.may_be_lost |= event.is_deleted
+        if _NAMES_CHANGED_ROWS.search(said):  # the trigger has no number for a changed row
+            for event in events:
+                event.may_be_lost |= event.is_changed and not event.is_published
         if "event_superseded" in said:
             for event in events:
                 event.may_be_superseded |= not event.is_published

@@ -28,7 +28,7 @@ class Event:
         is_changed: its stored payload was rewritten.
         is_published: its present topic has had its record, which compaction may have removed.
         is_misplaced: its record has followed a later event's, with an excuse.
-        may_be_lost: its row was gone when a command reported a loss.
+        may_be_lost: a command has reported a loss, and its row was gone or unknown to the trigger.
         may_be_late: a filter may have left it out at first.
         may_be_listed: it may have been read from the table, which does not show the commit order.
         may_be_superseded: bridge had a reason to leave it out in favour of its key's later event.

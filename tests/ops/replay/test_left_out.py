@@ -103,3 +103,21 @@ def test_a_redacted_row_is_sent_as_it_is_now(outbox, log):
 
     assert _counts(outbox) == {"sent": 3, "complete": True}
     assert _values(outbox) == {"a": [-1, 1], "b": [0]}
+
+
+def test_rows_that_had_expired_at_a_new_installation_keep_their_place(outbox):
+    outbox.configure_for(log=False, columns={"sent": False})
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.bridge.call("relay", "--until-caught-up")
+    [record] = outbox.records()
+    delete_records(outbox.servers, outbox.topic, record.partition, -1)
+    outbox.add("a")
+    outbox.bridge.call("relay", "--until-caught-up")
+    outbox.bridge.call("uninstall")
+    outbox.bridge.call("init")
+    outbox.bridge.call("cursors", "reanchor", "--yes", "--if-unknown", "skip")
+
+    assert _counts(outbox) == {"sent": 2, "complete": True}
+    assert _counts(outbox) == {"already_sent": 2, "complete": True}
+    assert _values(outbox) == {"a": [0, 1]}

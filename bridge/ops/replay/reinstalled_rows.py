@@ -1,0 +1,61 @@
+"""Put back in order the rows that a new installation of the trigger has numbered too high.
+
+The re-anchor after that installation gives each row the number of its record. A row whose record
+had expired or was compacted away gets a new, high number. Sorted by that, it would follow its key's
+later events.
+"""
+
+from collections.abc import Iterator
+from itertools import groupby
+from typing import NamedTuple
+
+from bridge.core.compare.answer import Answer
+from bridge.core.compare.order import is_later
+from bridge.core.model.rows import EncodedRowKey
+from bridge.journals.registry import renumbering_of
+from bridge.ops.audit.row_order import RowOrder
+from bridge.ops.context import JournalContext
+from bridge.ops.replay.spool import RowSpool
+
+__all__ = ["MisplacedRow", "misplaced_rows"]
+
+_SUBSTITUTE_SHIFT = -(10**14)
+"""Puts a trigger's number below all published ones, and above the substitutes of marked rows."""
+
+
+class MisplacedRow(NamedTuple):
+    """A row without a record that is not known to follow the rows which have kept their numbers.
+
+    Attributes:
+        number: sorts it as the table does, as far as a number can.
+        is_certain: it is known to precede them all.
+    """
+
+    key: EncodedRowKey
+    number: int
+    is_certain: bool
+
+
+def misplaced_rows(context: JournalContext, spool: RowSpool) -> Iterator[MisplacedRow]:
+    """Yield those of the spool's events; it must know which of them the topics have."""
+    renumbering = renumbering_of(context.config, context.name)
+    if renumbering is None:
+        return
+    order, stored_number = RowOrder(context), renumbering.inverse()
+    for pid, events in groupby(spool.events(), lambda event: event[0]):
+        numbers = [(number, has_record) for _, number, has_record in events]
+        kept = [number for number, _ in numbers if 0 < number <= renumbering.offset]
+        if not kept:
+            continue
+        kept.sort(key=lambda number: stored_number(number) or 0)
+        first_and_last = order.of_number(kept[0], None), order.of_number(kept[-1], None)
+        for number, has_record in numbers:
+            if has_record or number <= renumbering.offset:
+                continue
+            answers = {is_later(order.of_number(number, None), other) for other in first_and_last}
+            if answers == {Answer.YES}:
+                continue
+            stored = number - renumbering.offset
+            is_listed_earlier = stored < (stored_number(kept[-1]) or 0)
+            substitute = stored + _SUBSTITUTE_SHIFT if is_listed_earlier else number
+            yield MisplacedRow((pid, number), substitute, is_certain=answers == {Answer.NO})
