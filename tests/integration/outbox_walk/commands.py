@@ -6,7 +6,7 @@ import re
 import shlex
 
 from tests.hostile.relays import Ended
-from tests.integration.outbox_walk.ledger import Ledger, Stream
+from tests.integration.outbox_walk.ledger import Event, Ledger, Stream
 from tests.integration.outbox_walk.oracle import Decision, Oracle
 from tests.integration.outbox_walk.table import WalkedOutbox
 
@@ -109,16 +109,20 @@ class Commands:
             self._oracle.judge_new_records(decision)
 
     def _heed_warning(self, ended: Ended, depth: int) -> None:
-        """Install again if `init` says so: it has taken the rewritten rows for missed ones."""
+        """Install again if a command reports that it has not recognised the rewritten rows."""
         said = " ".join(f"{ended.out}{ended.err}".split())
-        if _WARNS_OF_REWRITTEN_ROWS not in said:
-            return
-        if not any(event.is_changed and event.has_row for event in self._ledger.events):
+        changed = [event for event in self._ledger.events if event.is_changed and event.has_row]
+        would_repeat = _WARNS_OF_REWRITTEN_ROWS in said and bool(changed)
+        has_left_out = "backfill_rows_missing" in said and any(map(self._is_awaited, changed))
+        if not (would_repeat or has_left_out):
             return
         assert depth <= 2 * _MAX_DEPTH, "the warnings lead in a circle"
         self.obey("uninstall", "--drop-events", depth=depth)
         self.obey("init", depth=depth)
         self.obey(*_REANCHOR, "--yes", depth=depth)
+
+    def _is_awaited(self, event: Event) -> bool:
+        return event.stream.topic in self._outbox.included and not event.is_published
 
     def _follow(self, hint: str, refused: tuple[str, ...], depth: int) -> None:
         named = dict.fromkeys(tuple(shlex.split(words)) for words in _COMMAND.findall(hint))
