@@ -32,7 +32,7 @@ class Event:
         may_be_late: a filter may have left it out at first.
         may_be_listed: it may have been read from the table, which does not show the commit order.
         may_be_superseded: bridge had a reason to leave it out in favour of its key's later event.
-        may_be_skipped: it had no record when the operator answered `skip` for its stream.
+        may_be_skipped: it had no record after the operator's answer about its stream.
     """
 
     number: int

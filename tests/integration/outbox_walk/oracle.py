@@ -140,13 +140,19 @@ class Oracle:
             event.is_misplaced = True
 
     def _may_repeat(self, event: Event, decision: Decision) -> bool:
-        """Only an event whose record no longer equals its row, or has gone, can look new."""
-        if event.is_changed and decision.covers("publish", "unknown_id", event.stream):
+        """Only an event whose record does not identify its row, or has gone, can look new."""
+        if self._is_taken_for_new(event, decision):
             return True
         if any(old.number == event.number and old in self.retained for old in self._history):
             return False
         is_decided = decision.covers("publish", "unknown_order", event.stream)
         return is_decided or self._has_lost_its_tombstone(event)
+
+    def _is_taken_for_new(self, event: Event, decision: Decision) -> bool:
+        """A trigger's record has no id of its row, so without a time it never identifies one."""
+        has_content_alone = event.time is None and not self._outbox.variant.reads_log
+        is_doubtful = event.is_changed or has_content_alone
+        return is_doubtful and decision.covers("publish", "unknown_id", event.stream)
 
     def _has_lost_its_tombstone(self, event: Event) -> bool:
         """A documented limit: neither the table nor the topic shows that the key was deleted."""
@@ -191,7 +197,7 @@ class Oracle:
         newest = [event for event in self._ledger.of_stream(stream) if event.is_published][-1]
         if last is newest or (last.is_tombstone and newest.is_tombstone):
             return
-        is_repeat = last.is_changed and decision.covers("publish", "unknown_id", stream)
+        is_repeat = self._is_taken_for_new(last, decision)
         is_decided = is_repeat or decision.covers("publish", "unknown_order", stream)
         is_excused = is_decided or self._has_lost_its_tombstone(last)
         assert is_excused, f"key {stream.key} ends on event {last.number}, not on {newest.number}"
@@ -204,7 +210,19 @@ class Oracle:
     def _may_skip(self, event: Event, decision: Decision) -> bool:
         kinds = ("unknown_id", "unknown_order")
         is_named = any(decision.covers("skip", kind, event.stream) for kind in kinds)
-        return is_named and not event.is_published
+        return (is_named or self._may_look_superseded(event, decision)) and not event.is_published
+
+    def _may_look_superseded(self, event: Event, decision: Decision) -> bool:
+        """With `publish`, the table's order decides whether a tombstone or a value is the last."""
+        if not decision.covers("publish", "unknown_order", event.stream):
+            return False
+        return any(
+            other.has_row
+            and other.is_tombstone != event.is_tombstone
+            and other.number < event.number
+            and not other.is_listed_before(event)
+            for other in self._ledger.of_stream(event.stream)
+        )
 
     def _is_superseded(self, event: Event) -> bool:
         """Return whether a compacted key has a later state, or is rightly without any."""
