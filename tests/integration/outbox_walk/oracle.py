@@ -131,7 +131,8 @@ class Oracle:
         assert not self._reuses_ce_id(delivery), f"{name} has another event's ce_id"
         earlier_records = self._history_of(event.stream)
         is_rising = all(earlier.sequence_nr < delivery.sequence_nr for earlier in earlier_records)
-        assert is_rising or delivery.is_late, f"{name} has a lower sequence number"
+        may_be_lower = delivery.is_late or self._has_lost_its_tombstone(event)
+        assert is_rising or may_be_lower, f"{name} has a lower sequence number"
         overtakers = [later for later in self._ledger.after(event) if later.is_published]
         for later in overtakers:
             is_excused = (event.is_published and may_repeat) or self._may_follow(delivery, later)
