@@ -134,7 +134,10 @@ class Oracle:
         may_be_lower = delivery.is_late or self._has_lost_its_tombstone(event)
         assert is_rising or may_be_lower, f"{name} has a lower sequence number"
         overtakers = [later for later in self._ledger.after(event) if later.is_published]
+        is_compacted = event.stream.topic in self._outbox.compacted
         for later in overtakers:
+            if is_compacted and self._is_taken_for_new(later, decision):
+                continue  # by the operator's answer, the later event has no record yet
             is_excused = (event.is_published and may_repeat) or self._may_follow(delivery, later)
             is_decided = decision.covers("publish", "unknown_order", event.stream)
             assert is_excused or is_decided, f"{name} follows event {later.number}"
