@@ -4,7 +4,7 @@ import pytest
 from sqlalchemy import create_engine
 
 from bridge.core.relay.batching import single_rows
-from bridge.envelope.digest import RowDigests, content_digest
+from bridge.envelope.digest import row_digests, stored_digests
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
 from bridge.envelope.formats.formatter import Formatter
 from bridge.envelope.records import RowEncoder, exact_size
@@ -35,7 +35,7 @@ def _null(*tags, content_type=_JSON):
 
 def _digest(record):
     headers = {name: value and value.encode() for name, value in record.headers}
-    return content_digest(record.value, headers)
+    return stored_digests(record.value, headers)
 
 
 @pytest.mark.parametrize("name", [None, *_FORMATS])
@@ -45,7 +45,7 @@ def test_in_every_format_it_is_a_tombstone_that_equals_its_row(name):
     [record] = _records(stored, formatter)
     [of_sql_null] = _records(stored._replace(payload=None), formatter)
     assert (record.key, record.value) == (of_sql_null.key, None)
-    assert _digest(record) == RowDigests().of(stored)
+    assert _digest(record) == row_digests(stored)
 
 
 @pytest.mark.parametrize("formatter", [None, Formatter(SOURCE, CloudEventsFormat(SOURCE))])

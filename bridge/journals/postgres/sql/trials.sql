@@ -10,6 +10,9 @@ SELECT pg_advisory_xact_lock(hashtextextended('', 0)) WHERE (SELECT false)
 -- name: pg_backend_pid
 SELECT pg_backend_pid()
 
+-- name: pg_column_size
+SELECT pg_column_size(1)
+
 -- name: pg_control_system
 SELECT system_identifier FROM pg_control_system()
 

@@ -77,7 +77,8 @@ def test_every_system_object_of_the_relay_is_tried() -> None:
     folder = files("bridge.journals.postgres") / "sql"
     names = {file.name.removesuffix(".sql") for file in folder.iterdir()} - _ONLY_FOR_INIT
     text = " ".join(statement for name in names for statement in load(name).values())
-    tried = {name for table in (OUTBOX, GAPS, WAL) for name in needs_of(table)}
+    cleaned = replace(OUTBOX, delete_after_ms=1)
+    tried = {name for table in (cleaned, GAPS, WAL) for name in needs_of(table)}
     assert set(re.findall(r"\bpg_[a-z_]+", text)) - tried - _NOT_TRIED_BY_NAME == set()
 
 
