@@ -56,7 +56,7 @@ def _slow(*values):
 )
 def test_the_key_is_deleted_and_no_repair_brings_it_back(any_states, journal):
     states = any_states
-    states.start(timed=True, **journal)
+    states.start(timed=True, rising=True, **journal)
     states.change(ada=[1], bob=[1])
     _delete(states, "ada")
     states.drain()

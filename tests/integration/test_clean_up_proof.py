@@ -219,7 +219,9 @@ def test_the_hint_for_rows_from_before_the_clean_up_deletes_those_in_the_topics(
     outbox.bridge.call("init")
     outbox.add("a", "changed", "z")
     outbox.drain()
-    outbox.sql("UPDATE outbox SET body = 'later' WHERE message_key = 'changed'")
+    # With its record's time, a rewritten row would still be that record's event.
+    other_event = "body = 'later', created_at = '2020-01-02 03:04:05'"
+    outbox.sql(f"UPDATE outbox SET {other_event} WHERE message_key = 'changed'")
     assert outbox.bridge.end_of_call("verify", "--write-receipts").code == 3
     outbox.configure_for(log=True, delete_after_ms=0)
     with capture_logs() as logs:
