@@ -87,7 +87,7 @@ def is_same_event(row: RowFacts, record: RecordFacts) -> Answer:
     if row_time is _RowTime.LATER:
         return _with_later_time(row, record)
 
-    if row.id_kind is IdKind.UUID or not is_rewritten(row, record):
+    if row.id_kind is IdKind.UUID or _has_same_content(row, record):
         return Answer.YES
     return Answer.YES if _existed_when_sent(row, record) else Answer.UNKNOWN
 
@@ -102,8 +102,13 @@ def _without_id(row: RowFacts, record: RecordFacts) -> Answer:
     row_time = _row_time(row, record)
     if row_time in (_RowTime.EARLIER, _RowTime.LATER):
         return Answer.NO
-    is_equal = not is_rewritten(row, record) and not _differ(row.event_type, record.event_type)
-    return Answer.YES if is_equal and row_time is _RowTime.EQUAL else Answer.UNKNOWN
+    is_equal = _has_same_content(row, record) and row_time is _RowTime.EQUAL
+    return Answer.YES if is_equal else Answer.UNKNOWN
+
+
+def _has_same_content(row: RowFacts, record: RecordFacts) -> bool:
+    """The type counts too: events of different types may well have the same payload, such as {}."""
+    return not is_rewritten(row, record) and not _differ(row.event_type, record.event_type)
 
 
 def _with_later_time(row: RowFacts, record: RecordFacts) -> Answer:

@@ -51,6 +51,11 @@ def test_a_record_without_an_id_needs_the_payload_and_the_time(payload, time_ms,
     assert is_same_event(row, _RECORD._replace(id=None)) is answer
 
 
+@pytest.mark.parametrize("kind", [IdKind.COUNTER, IdKind.SEQUENCE_NUMBER])
+def test_without_a_time_an_equal_payload_does_not_outweigh_another_type(kind):
+    assert is_same_event(RowFacts(kind, 7, _SAME, _OTHER), _RECORD) is UNKNOWN
+
+
 def test_an_equal_time_does_not_outweigh_another_payload_and_another_type():
     assert is_same_event(RowFacts(IdKind.COUNTER, 7, _OTHER, _OTHER, _NOON), _RECORD) is UNKNOWN
 
