@@ -35,10 +35,12 @@ class SqliteStage:
             more=sections,
         )
 
-    def add(self, entity, *numbers, payload="{}", tags="red"):
+    def add(self, entity, *numbers, payload="{}", tags="red", later_ms=0):
+        """Rows that reuse a number need `later_ms`: with equal times they look rewritten."""
         with closing(sqlite3.connect(self.file)) as db, db:
-            rows = [(entity, number, payload, tags) for number in numbers]
-            db.executemany("INSERT INTO events VALUES (?, ?, ?, ?, 1700000000000)", rows)
+            time_ms = 1700000000000 + later_ms
+            rows = [(entity, number, payload, tags, time_ms) for number in numbers]
+            db.executemany("INSERT INTO events VALUES (?, ?, ?, ?, ?)", rows)
 
     def execute(self, statement):
         with closing(sqlite3.connect(self.file)) as db, db:

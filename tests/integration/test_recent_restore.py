@@ -45,7 +45,7 @@ def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(
     _copy(backup, stage.file)
     with closing(sqlite3.connect(stage.file)) as db, db:
         db.executemany("INSERT INTO bridge_state VALUES (?, ?, ?, ?)", witnesses)
-    stage.add(entity, *range(21, 28), payload='"new"')
+    stage.add(entity, *range(21, 28), payload='"new"', later_ms=1000)
 
     ended = stage.drain()
     assert (ended.code, "the database was restored, or" in ended.err) == (6, True), ended.err
