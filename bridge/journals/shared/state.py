@@ -9,6 +9,7 @@ from typing import Any, Self
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import Position
 from bridge.errors import OperatorError
+from bridge.journals.ports.losses import TRIGGER_REPAIRED
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.ports.state import Conn, StateTable
 from bridge.journals.shared.log.gap import LOG_GAP_KEY, unread_flag
@@ -71,8 +72,12 @@ class SqlState(StateTable[Conn]):
 
     def is_unused(self, conn: Conn, /) -> bool:
         """Implement `KnowsUse`."""
-        # A repair by `bridge init` deletes the witnesses, but keeps the checkpoint or notes a gap.
-        has_history = self.get(conn, CHECKPOINT_KEY) or self.get(conn, LOG_GAP_KEY)
+        # A repair by `bridge init` deletes the witnesses, but leaves one of these traces.
+        has_history = (
+            self.get(conn, CHECKPOINT_KEY)
+            or self.get(conn, LOG_GAP_KEY)
+            or self.all_values(conn, TRIGGER_REPAIRED)
+        )
         return not has_history and bool(unread_flag(self.read(conn)))
 
     def all_values(self, conn: Conn, key: str) -> list[str]:
