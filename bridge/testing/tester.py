@@ -44,14 +44,16 @@ def make_events(
     *events: Model | writer.Event,
     after: int = 0,
     replayed: bool = False,
+    compacted: bool = False,
 ) -> list[Event]:
     """Return an entity's events as a handler would receive them after `bridge.writer.append`.
 
     Args:
         events: pydantic models and dataclasses, whose class names become the event types, or
-            instances of `bridge.writer.Event`. A tombstone arrives as from a compacted topic.
+            instances of `bridge.writer.Event`.
         after: the sequence number before the first event.
         replayed: they come again after a reset.
+        compacted: they come from a compacted topic, where `Event.tombstone` is a deletion.
 
     Raises:
         InvalidEventError: `append` would refuse an event.
@@ -83,7 +85,7 @@ def make_events(
         )
         for number, row in enumerate(encode_events(stored_id, written, wall_clock_ms), after + 1)  # type: ignore[arg-type]
     ]
-    return [_as_compacted(event) for event in received]
+    return list(map(_as_compacted, received)) if compacted else received
 
 
 def _as_compacted(event: Event) -> Event:

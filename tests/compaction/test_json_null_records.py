@@ -95,5 +95,11 @@ def test_none_deletes_nothing_by_mistake():
 
 def test_a_handlers_test_gets_the_writers_tombstone_as_a_deletion():
     written = Event(type="Named", payload="null"), Event.tombstone(type="Deleted")
-    received = [(event.payload, event.deleted) for event in make_events("ada", *written)]
-    assert received == [(b"null", False), (b"", True)]
+    received = make_events("ada", *written, compacted=True)
+    assert [(event.payload, event.deleted) for event in received] == [(b"null", False), (b"", True)]
+
+
+def test_a_handlers_test_gets_json_null_as_a_payload_by_default():
+    written = Event(type="Cleared", payload=b"null", content_type=_JSON)
+    [received] = make_events("ada", written)
+    assert (received.payload, received.deleted) == (b"null", False)
