@@ -150,16 +150,16 @@ class SupersededEvents(TempDatabase):
         """Compare with a record whose row was deleted, or lost in a restore."""
         if last is None:
             return Answer.YES
+        by_time = is_later(OrderFacts(time_ms=event.time_ms), OrderFacts(time_ms=last.time_ms))
         if not self._keeps_numbers:
-            if self._is_newly_numbered(event, last):
-                return Answer.YES
-            return is_later(OrderFacts(time_ms=event.time_ms), OrderFacts(time_ms=last.time_ms))
+            return Answer.YES if self._is_newly_numbered(event, last) else by_time
         if event.sequence_nr > last.sequence_nr:
             return Answer.YES
-        # A restore has handed out lower numbers again. An event from after it has a later time.
-        if event.time_ms is None or last.time_ms is None:
-            return Answer.UNKNOWN
-        return Answer.of(event.time_ms > last.time_ms)
+        # A lower number means an earlier event, unless a restore has handed it out again. Only a
+        # later time suggests that, and a close one leaves it open.
+        if event.time_ms and last.time_ms and event.time_ms <= last.time_ms:
+            return Answer.NO
+        return by_time
 
     def _is_newly_numbered(self, event: _Event, last: LastRecord) -> bool:
         """Return whether a rising id, the log or the trigger puts an event after a record.
