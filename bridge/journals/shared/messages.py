@@ -32,8 +32,10 @@ SAMPLED_ENTITIES = 100
 
 IF_REWRITTEN = (
     "A published row whose payload was changed since looks like a missed one, and is published "
-    "again. If there are such rows, keep the relays stopped, and run `bridge uninstall "
-    "--drop-events`, `bridge init` and `bridge cursors reanchor`, which recognises them"
+    "again. With `start: beginning` you can prevent that: keep the relays stopped, stop the "
+    "writers, and run `bridge uninstall --drop-events`, `bridge init` and `bridge cursors "
+    "reanchor`. That gives up the unpublished events whose rows are deleted, so if your "
+    "application deletes rows, accept the duplicates instead"
 )
 """Ends the hint of an `init` that copies the rows which the trigger has no digest of."""
 

@@ -151,7 +151,7 @@ class Replay:
         unknown = self.counts.unknown_order + self.counts.unknown_id
         if unknown and self._if_unknown is None:
             raise self._refusal(
-                f"the order or identity of {unknown} rows is unknown, as of the keys "
+                f"the order or identity of {unknown} rows is unknown; their keys include "
                 f"{self._doubtful_keys}",
                 "add `--if-unknown publish`, which sends them in the backfill's order and may so "
                 "reorder a key's events, or `--if-unknown skip`, which leaves them out",
