@@ -103,6 +103,30 @@ def test_a_rewritten_row_that_the_log_still_has_is_published_once(outbox):
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.sampled
+def test_a_wider_filter_gets_the_rewritten_rows_of_the_backfill(outbox):
+    outbox.add("a")
+    _publish(outbox, "a", topics={"exclude": [outbox.topic]})
+    outbox.sql(_REWRITE)
+    outbox.configure_for(log=True, columns={"sent": False})
+    ended, report = _reanchor(outbox)
+    assert (ended.code, report) == (0, [("missing", "a")] * 2), ended.err
+    assert outbox.consumed() == outbox.written
+
+
+@pytest.mark.slow
+def test_a_reanchor_publishes_a_row_that_was_rewritten_before_the_backfill(outbox):
+    outbox.add("a")
+    outbox.configure_for(log=True, columns={"sent": False})
+    outbox.bridge.call("init")
+    outbox.sql(_REWRITE)
+    outbox.add("b")
+    assert "backfill_rows_missing" in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+    ended, report = _reanchor(outbox)
+    assert (ended.code, report) == (0, [("missing", "a")]), ended.err
+    assert outbox.consumed() == outbox.written
+
+
 @pytest.mark.slow
 def test_rows_that_share_an_event_id_are_not_taken_for_one(outbox):
     outbox.sql("ALTER TABLE outbox ADD cause char(32) DEFAULT '0123456789abcdef0123456789abcdef'")

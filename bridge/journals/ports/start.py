@@ -42,6 +42,7 @@ class RelistsRows(Protocol):
         """If it has not, list the table's rows that precede the retained log as a new backfill.
 
         A new cursor then reads every row. No relay may run. A lost log is left to `install`.
+        The list knows a row by its payload too, so it is also renewed if it names changed rows.
 
         Args:
             position: that of the slowest cursor; None without cursors.

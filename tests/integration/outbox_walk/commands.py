@@ -57,7 +57,7 @@ class Commands:
             ended = self.run(*command, *answer, depth=depth)
             if ended.code == 0:
                 self._judge(command, decision)
-                self._heed_warning(ended, depth + 1)
+                self._heed_warning(command, ended, depth + 1)
                 return ended, decision
             error, hint = _error_of(ended.err)
             self._ledger.note(f"{error} -> {hint}", depth + 1)
@@ -108,12 +108,14 @@ class Commands:
         if is_reanchor or command[0] == "relay":
             self._oracle.judge_new_records(decision)
 
-    def _heed_warning(self, ended: Ended, depth: int) -> None:
+    def _heed_warning(self, command: tuple[str, ...], ended: Ended, depth: int) -> None:
         """Install again if a command reports that it has not recognised the rewritten rows."""
         said = " ".join(f"{ended.out}{ended.err}".split())
         changed = [event for event in self._ledger.events if event.is_changed and event.has_row]
         would_repeat = _WARNS_OF_REWRITTEN_ROWS in said and bool(changed)
         has_left_out = "backfill_rows_missing" in said and any(map(self._is_awaited, changed))
+        is_reanchor = command[:2] == _REANCHOR
+        assert not (has_left_out and is_reanchor and self._outbox.variant.reads_log), "a stale list"
         if not (would_repeat or has_left_out):
             return
         assert depth <= 2 * _MAX_DEPTH, "the warnings lead in a circle"

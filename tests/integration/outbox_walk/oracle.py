@@ -184,9 +184,9 @@ class Oracle:
         if event.stream.topic in self._outbox.compacted:
             return self._has_lost_its_tombstone(event)
         # A row's record went with a deleted topic, and a first re-anchor reported that it could not
-        # find the row, which was gone or changed. A later one publishes it after all earlier
-        # records and, from the log, without `bridge_late`.
-        has_come_back = event.has_lost_its_topic and (event.may_be_lost or event.is_changed)
+        # find the row. A later one publishes it after all earlier records and, from the log,
+        # without `bridge_late`.
+        has_come_back = event.has_lost_its_topic and event.may_be_lost
         return delivery.is_late or event.may_be_late or event.may_be_skipped or has_come_back
 
     # One stream.

@@ -71,7 +71,9 @@ class BinlogInstaller(MysqlInstaller):
 
     def relist_rows(self, position: Position | None, _used: int, /) -> None:
         """Implement `RelistsRows`."""
-        if not (isinstance(position, BinlogPosition) and self.is_start_purged()):
+        if not isinstance(position, BinlogPosition):
+            return
+        if not (self.is_start_purged() or self.deleted_from_backfill(0)):
             return
         with self._connection() as (session, ddl):
             numbering = numbering_of(session, self._relay)

@@ -167,11 +167,12 @@ class WalInstaller(PostgresInstaller):
         has_backfill = slot is not None and (now.confirmed or 0) <= slot.began
         return record if has_backfill else replace(record, has_unknown_age=False)
 
-    def relist_rows(self, _position: Position | None, used: int, /) -> None:
+    def relist_rows(self, position: Position | None, used: int, /) -> None:
         """Implement `RelistsRows`."""
+        is_stale = isinstance(position, WalPosition) and self.deleted_from_backfill(0) > 0
         with self._with_slot() as database:
             if _is_intact(database):
-                relist_rows(database, self._url, self._start, used)
+                relist_rows(database, self._url, self._start, used, is_stale=is_stale)
 
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""

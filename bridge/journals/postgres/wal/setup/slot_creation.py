@@ -148,20 +148,24 @@ def create_slot(database: WalDatabase, url: str, start: str) -> Slot:
     return slot
 
 
-def relist_rows(database: WalDatabase, url: str, start: str, used: int) -> None:
+def relist_rows(database: WalDatabase, url: str, start: str, used: int, *, is_stale: bool) -> None:
     """If the slot has advanced, move the boundary between the backfill and the stream to there.
 
     The backfill gets the rows of a snapshot, except those that the stream has: it is read after the
     snapshot, so it has all that were committed since the boundary.
 
     It gets new sequence numbers. So this is also done if a restored database would repeat `used`.
+
+    Args:
+        is_stale: the backfill is published, and lists rows that have been changed or deleted.
     """
     _, slot = require_slot(database.conn, database.table)
     confirmed = database.slot_status().confirmed or 0
     earlier = database.numbering()
     if earlier is None or earlier.start != start:
         return
-    if used <= earlier.last and (confirmed <= slot.began or not database.table.tables):
+    has_advanced = confirmed > slot.began and bool(database.table.tables)
+    if not (has_advanced or is_stale or used > earlier.last):
         return
     database.execute("begin_as_of")
     for statement in ("unfiltered", "forget_backfill"):
