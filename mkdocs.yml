@@ -89,6 +89,7 @@ nav:
       - writing-events.md
       - records.md
       - formats.md
+      - shapes.md
       - compacted-topics.md
       - projections.md
       - handlers.md

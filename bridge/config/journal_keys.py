@@ -10,6 +10,7 @@ from bridge.config.columns import Columns, layout_of
 from bridge.config.records import Records
 from bridge.config.secret_files import read_secret
 from bridge.config.section import Section, refuse
+from bridge.config.shape import placed_columns
 from bridge.config.topics import TopicRouting
 from bridge.config.values import (
     Durability,
@@ -166,6 +167,9 @@ class JournalKeys(Section):
         layout = layout_of(self.layout, self.columns)
         if self.has_many_tables:
             layout = replace(layout, has_many_tables=True)
+        if self.records and self.records.is_shaped and not layout.is_own:
+            parts = (*self.records.value.values(), *self.records.headers.values())
+            layout = replace(layout, placed=placed_columns(parts, layout))
         if self.numbers_events and layout.identity and layout.identity not in layout.headers:
             # Only this header ties a record to its row.
             return replace(layout, headers=(*layout.headers, layout.identity))

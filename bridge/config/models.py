@@ -15,6 +15,7 @@ from bridge.config.schema_registry import SchemaRegistry
 from bridge.config.secret_files import read_property_files
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.security import security_violations
+from bridge.config.shape import layout_violations
 from bridge.config.topics import Topics, shared_topic_violations
 from bridge.config.values import BootstrapServers, EventBytes, IntervalMs, Name, WholeNumber
 from bridge.core.model.limits import EventLimits
@@ -242,6 +243,18 @@ class Config(Section):
                 refuse(((*section, *key), what) for key, what in found)
         return self
 
+    @model_validator(mode="after")
+    def _shapes_fit_journals(self) -> "Config":
+        refuse(
+            (("records", key), "names a table's columns: move it to journals.NAME.records")
+            for key in ("value", "headers")
+            if getattr(self.records, key)
+        )
+        for name, journal in self.journals.items():
+            found = _shape_violations(self.records_of(name), journal)
+            refuse((("journals", name, "records", *key), what) for key, what in found)
+        return self
+
     def topics_of(self, journal: str) -> Topics:
         """Return the top-level `topics` with the keys that the journal sets itself."""
         return self.topics.overridden_by(self.journals[journal].topics)
@@ -279,6 +292,13 @@ def effective_records(shared: Records, journal: Journal) -> Records:
             "unwrap": records.unwrap and journal.layout == "actor-ts",
         }
     )
+
+
+def _shape_violations(records: Records, journal: Journal) -> Iterator[Violation]:
+    if records.is_shaped and records.format != "raw":
+        yield ("format",), "must be raw, because `value` or `headers` is set"
+    elif records.is_shaped:
+        yield from layout_violations(records.value, records.headers, journal.effective_layout)
 
 
 def record_violations(

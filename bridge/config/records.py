@@ -7,6 +7,7 @@ from pydantic import Field, model_validator
 
 from bridge.config.debezium import Debezium
 from bridge.config.section import Section, refuse
+from bridge.config.shape import Parts, describe_value, name_violations
 
 __all__ = ["Records"]
 
@@ -23,6 +24,8 @@ class Records(Section):
         assume_utc: take a time without a zone as UTC where its Avro type needs one.
         debezium: the settings of format ``debezium``.
         timestamp: whether a record's timestamp is the event time or the time of publishing.
+        value: member → its source; the value is then that JSON object instead of the payload.
+        headers: header → its source.
     """
 
     format: Literal["raw", "json", "avro", "debezium"] = "raw"
@@ -33,6 +36,8 @@ class Records(Section):
     assume_utc: bool = False
     timestamp: Literal["event", "publish"] = "event"
     debezium: Debezium = Debezium()
+    value: Parts = Field(default={})
+    headers: Parts = Field(default={})
 
     @model_validator(mode="after")
     def _subjects_are_plain(self) -> "Records":
@@ -45,6 +50,16 @@ class Records(Section):
         )
         return self
 
+    @model_validator(mode="after")
+    def _names_are_valid(self) -> "Records":
+        refuse(name_violations(self.value, self.headers))
+        return self
+
+    @property
+    def is_shaped(self) -> bool:
+        """The configuration states the value or headers."""
+        return bool(self.value or self.headers)
+
     @property
     def is_typed(self) -> bool:
         """Each event type has its own Avro schema."""
@@ -54,6 +69,8 @@ class Records(Section):
     def description(self) -> str:
         """The settings that change keys or values. Cursors hold it: never change its wording."""
         name = self.debezium.description if self.format == "debezium" else self.format
+        if self.value:
+            name = describe_value(self.value)
         return name + (" with schemas" if self.is_typed else "") + (", unwrapped" * self.unwrap)
 
     @property

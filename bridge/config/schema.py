@@ -39,6 +39,9 @@ def config_schema() -> Schema:
     journal = keys["journals"]["additionalProperties"]
     journal["required"] = ["layout"]  # the defaults of `table` and `source` are derived
     journal["properties"]["install"]["anyOf"][0]["enum"].append("none")
+    for records in (keys["records"], journal["properties"]["records"]):
+        for key in ("value", "headers"):  # a source alone stands for {from: SOURCE}
+            records["properties"][key]["additionalProperties"]["type"] = ["object", "string"]
     for key in ("install", "on_inversion"):  # their defaults depend on the layout
         del journal["properties"][key]["default"]
 

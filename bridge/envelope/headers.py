@@ -25,6 +25,7 @@ __all__ = [
     "LATE_HEADER",
     "OWN_HEADERS",
     "TRANSACTION_HEADER",
+    "WRAPPING_HEADER",
     "Header",
     "HeaderFactory",
     "HeaderNameError",
@@ -51,6 +52,9 @@ FORMAT_HEADER = "bridge_format"
 
 DIGEST_HEADER = "bridge_digest"
 """Ties such a record, or a JSON null's tombstone, to its event; see `bridge.envelope.digest`."""
+
+WRAPPING_HEADER = "bridge_wrapping"
+"""Says where a formatted value has the payload, so that decoding needs no settings."""
 
 OWN_HEADERS = 9
 """So many headers of a raw record precede its content type and its metadata."""

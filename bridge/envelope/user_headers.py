@@ -3,8 +3,8 @@
 A stored ``content-type`` describes the payload, so it becomes the event's content type. Any other
 such name gets a prefix: consumers deduplicate by ``ce_id``, and recovery trusts ``bridge_…``.
 
-Only a column that format ``debezium`` places in a header takes a name such as ``ce_id`` from
-bridge, whose own value then moves to ``bridge_`` and the name.
+Only a header that `records.headers` or format ``debezium`` places takes a name such as ``ce_id``
+from bridge, whose own value then moves to ``bridge_`` and the name.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

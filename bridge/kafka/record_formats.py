@@ -4,6 +4,7 @@ from contextlib import closing
 from functools import partial
 
 from bridge.config import Config
+from bridge.config.shape import shape_of
 from bridge.core.model.partitioners import KEY_HASHES
 from bridge.envelope.formats.actor_ts import unwrap
 from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
@@ -18,6 +19,7 @@ from bridge.envelope.formats.debezium_columns import ColumnType
 from bridge.envelope.formats.debezium_expansion import JsonExpander
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.formats.formatter import Formatter
+from bridge.envelope.formats.shaped import ShapedFormat
 from bridge.envelope.formats.transforms import type_from_payload, with_trace_headers
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
@@ -77,6 +79,9 @@ def formatter_of(
         record_format = AvroEnvelopeFormat(source, schema_ids.id_of)
     elif records.format == "json":
         record_format = CloudEventsFormat(source)
+    elif records.is_shaped:
+        layout = config.journals[journal].effective_layout
+        record_format = ShapedFormat(shape_of(records.value, records.headers, layout, source))
     elif not transforms:
         return None
     key_hash = KEY_HASHES[config.topics_of(journal).partitioner]

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Literal
 
-from bridge.layouts.references import SCHEMA, TABLE, reference
+from bridge.layouts.references import SCHEMA, TABLE, placed_name, reference
 
 __all__ = [
     "FixedTags",
@@ -132,6 +132,8 @@ class Layout:
             and the log readers ignore it.
         keeps_events: the application reads its events again, although they have no numbers.
         binary_key: the id's last column holds bytes, which are read as UTF-8, or else as hex.
+        placed: columns that a shaped record needs. They travel with the headers, but an empty one
+            is kept, and none is published as it is.
     """
 
     table: str
@@ -161,6 +163,13 @@ class Layout:
     keeps_events: bool = False
     binary_key: bool = False
     timezone: tzinfo | None = None
+    placed: tuple[str, ...] = ()
+
+    @property
+    def carried(self) -> dict[str, str]:
+        """The `headers` and the `placed` columns, by their names in an event's metadata."""
+        headers = {reference(name).header: name for name in self.headers}
+        return headers | {placed_name(name): name for name in self.placed}
 
     @property
     def is_event_store(self) -> bool:
@@ -202,7 +211,7 @@ class Layout:
         single = (self.sequence_nr, self.payload, self.tag_column, self.timestamp, self.event_type)
         more = (self.metadata, self.skip[0] if self.skip else None, self.id, self.identity)
         prefixes = self.tags.prefixes if isinstance(self.tags, TagColumn) else ()
-        named = (*self.persistence_id, *single, *self.headers, *more, *prefixes)
+        named = (*self.persistence_id, *single, *self.headers, *more, *prefixes, *self.placed)
         return tuple(dict.fromkeys(name for name in named if name is not None))
 
     @property
@@ -215,7 +224,7 @@ class Layout:
     @property
     def addable(self) -> set[str]:
         """The columns that an event can do without: they are NULL in rows that predate them."""
-        optional = (self.metadata, self.event_type, self.id, *self.headers)
+        optional = (self.metadata, self.event_type, self.id, *self.headers, *self.placed)
         return set() if self.is_own else set(filter(None, optional))
 
     @property

@@ -11,7 +11,17 @@ from collections.abc import Iterable
 from functools import cache
 from typing import Final, NamedTuple
 
-__all__ = ["MESSAGE", "SCHEMA", "TABLE", "Reference", "member_at", "reference", "written"]
+__all__ = [
+    "MESSAGE",
+    "PLACED_PREFIX",
+    "SCHEMA",
+    "TABLE",
+    "Reference",
+    "member_at",
+    "placed_name",
+    "reference",
+    "written",
+]
 
 MESSAGE: Final = "$"
 """The only column of a logical decoding message: its content. ``$."id"`` is a path into it."""
@@ -19,6 +29,9 @@ MESSAGE: Final = "$"
 SCHEMA: Final = "$schema"
 TABLE: Final = "$table"
 """With `SCHEMA`, the columns that name a row's table in a journal of several tables."""
+
+PLACED_PREFIX: Final = "column:"
+"""Keeps a placed column apart from a member of the metadata that has the same name."""
 
 _MEMBER: Final = r'\."([^"\\]+)"'
 
@@ -49,6 +62,11 @@ def reference(text: str) -> Reference:
 def written(column: str, members: Iterable[str]) -> str:
     """Return the text that `reference` parses into these parts."""
     return column + "".join(f'."{name}"' for name in members)
+
+
+def placed_name(name: str) -> str:
+    """Return the name under which an event's metadata carries one of `Layout.placed`."""
+    return PLACED_PREFIX + name
 
 
 def member_at(document: str, members: Iterable[str]) -> object:

@@ -105,6 +105,8 @@ def unordered_rules(
         yield from _own_table(journal, backend)
     elif journal.table != journal.effective_layout.table:
         yield ("table",), f"must be absent: the url names the {path}"
+    if journal.effective_layout.placed:
+        yield ("records",), f"can place only the payload: {title} has no columns to read"
     if journal.install is not None:
         yield ("install",), f"must be absent: nothing is installed into {title}"
     if journal.start == "now":

@@ -26,17 +26,15 @@ from bridge.envelope.formats.debezium_converters import (
     java_string,
 )
 from bridge.envelope.formats.debezium_expansion import JsonExpander
-from bridge.envelope.headers import Header, is_reserved
+from bridge.envelope.formats.placed_headers import HeaderPlacement
+from bridge.envelope.headers import WRAPPING_HEADER, Header
 from bridge.envelope.outbound import OutboundRecord
-from bridge.envelope.user_headers import header_name, vacated
+from bridge.envelope.user_headers import header_name
 
 __all__ = ["PAYLOAD_FIELD", "DebeziumFormat", "PlacedColumn", "decode_debezium"]
 
 PAYLOAD_FIELD: Final = "payload"
 """The payload's field in the router's envelope, and the value's in JsonConverter's."""
-
-_WRAPPING_HEADER: Final = "bridge_wrapping"
-"""Lists the layers around the payload, outermost first, so that decoding needs no settings."""
 
 _BLANK: Final = bytes(range(0x21))  # what Java's String.trim removes
 
@@ -91,9 +89,8 @@ class DebeziumFormat(RecordFormat):
         if avro and "content-type" not in names:
             names.append("content-type")
             self._added.append(("content-type", CONTENT_TYPE))
-        self._taken = [name for name in dict.fromkeys(names) if is_reserved(name)]
-        self._replaced = {header_name(placed.column) for placed in (*self.headers, *self.envelope)}
-        self._replaced |= set(names) - set(self._taken)
+        sources = [header_name(placed.column) for placed in (*self.headers, *self.envelope)]
+        self._placement = HeaderPlacement(names, sources)
         is_bare = avro and not self.envelope and avro.has_bare_bytes(self.payload_type.schema)
         layers = {
             "json": writes_json,
@@ -102,12 +99,11 @@ class DebeziumFormat(RecordFormat):
             "envelope": self.envelope,
             "base64": self._binary and writes_json,
         }
-        if writes_json or avro:
+        if writes_json or avro:  # the layers around the payload, outermost first
             wrapping = ",".join(layer for layer, present in layers.items() if present)
-            self._added.append((_WRAPPING_HEADER, wrapping))
+            self._added.append((WRAPPING_HEADER, wrapping))
         self.varies_by_topic = avro is not None
-        touches_own = any(map(is_reserved, {*self._taken, *self._replaced} - {"content-type"}))
-        self.keeps_envelope = self.key_converter == "string" and not touches_own
+        self.keeps_envelope = self.key_converter == "string" and self._placement.keeps_own
 
     def write(self, row: JournalRow, topic: str) -> Written:
         return self._with_value(row, topic, self._headers(row, last_raw_headers(row)))
@@ -135,9 +131,7 @@ class DebeziumFormat(RecordFormat):
 
     def _headers(self, row: JournalRow, raw: Sequence[Header]) -> list[Header]:
         columns = _columns(row)
-        headers = [header for header in raw if header[0] not in self._replaced]
-        if self._taken:
-            headers = vacated(headers, self._taken)
+        headers = self._placement.others(raw)
         return [*headers, *[_header(placed, columns) for placed in self.headers], *self._added]
 
     def _with_value(self, row: JournalRow, topic: str, headers: list[Header]) -> Written:
@@ -226,9 +220,9 @@ def decode_debezium(
         schemas: by fingerprint; an Avro value needs its own.
     """
     content_type = headers.get("content-type")
-    if value is None or _WRAPPING_HEADER not in headers:
+    if value is None or WRAPPING_HEADER not in headers:
         return Payload(value or b"", content_type)
-    layers = headers[_WRAPPING_HEADER].split(",")
+    layers = headers[WRAPPING_HEADER].split(",")
     if "avro-bytes" in layers:
         return Payload(datum_of(value), content_type)
     if "avro" in layers:

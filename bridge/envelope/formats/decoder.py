@@ -10,6 +10,7 @@ from bridge.envelope.formats.avro.typed import TypedAvroFormat, decode_typed
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.cloudevents import decode_cloudevent
 from bridge.envelope.formats.debezium import DebeziumFormat, decode_debezium
+from bridge.envelope.formats.shaped import decode_shaped
 from bridge.envelope.headers import FORMAT_HEADER
 
 __all__ = ["PayloadDecoder"]
@@ -68,6 +69,8 @@ class PayloadDecoder:
                     return decode_debezium(value, headers, self._schemas)
                 case "raw", bytes(data):
                     return Payload(data, headers.get("content-type"))
+                case "shaped", bytes(data):
+                    return decode_shaped(data, headers)
                 case "json", bytes(data):
                     return decode_cloudevent(data)
                 case "avro", bytes(data):

@@ -7,7 +7,13 @@ from typing import Any, NoReturn
 
 from bridge.errors import shortened
 
-__all__ = ["is_json", "parse_json", "write_json"]
+__all__ = ["JsonNumber", "is_json", "json_text", "parse_json", "parse_verbatim", "write_json"]
+
+
+class JsonNumber(str):
+    """A number as its JSON has it: 1e3 and 1.10 keep their spelling."""
+
+    __slots__ = ()
 
 
 def _refuse_constant(name: str) -> NoReturn:
@@ -29,6 +35,9 @@ _EXACT = json.JSONDecoder(
     parse_float=Decimal, parse_constant=_refuse_constant, object_pairs_hook=_unique
 )
 _SYNTAX = json.JSONDecoder(parse_float=len, parse_int=len, parse_constant=_refuse_constant)
+_VERBATIM = json.JSONDecoder(
+    parse_float=JsonNumber, parse_int=JsonNumber, parse_constant=_refuse_constant
+)
 
 
 def _decode(decoder: json.JSONDecoder, data: bytes) -> Any:
@@ -61,20 +70,26 @@ def parse_json(data: bytes) -> Any:
         raise ValueError("a number's exponent is out of range") from None
 
 
+def parse_verbatim(text: str) -> Any:
+    """Parse JSON, with a `JsonNumber` for each number. Raises ValueError."""
+    return _VERBATIM.decode(text)
+
+
 def write_json(value: object) -> bytes:
     """Write what `parse_json` or an Avro reader returns; bytes as Base64."""
     # A lone surrogate can only be inside a string, where its escape is valid JSON.
-    return _text(value).encode("utf-8", "backslashreplace")
+    return json_text(value).encode("utf-8", "backslashreplace")
 
 
-def _text(value: object) -> str:
+def json_text(value: object) -> str:
+    """Like `write_json`, but return a string, and also write a `JsonNumber`."""
     match value:
         case dict():
-            members = [f"{_scalar(name)}:{_text(item)}" for name, item in value.items()]
+            members = [f"{_scalar(name)}:{json_text(item)}" for name, item in value.items()]
             return "{" + ",".join(members) + "}"
         case list():
-            return "[" + ",".join([_text(item) for item in value]) + "]"
-        case Decimal():
+            return "[" + ",".join([json_text(item) for item in value]) + "]"
+        case Decimal() | JsonNumber():
             return str(value)
         case bytes():
             value = base64.b64encode(value).decode()

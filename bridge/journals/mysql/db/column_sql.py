@@ -9,6 +9,7 @@ from bridge.journals.mysql.db.table import quoted
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.rows.column_sql import missing_payload
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable, reference
+from bridge.layouts.references import placed_name
 from bridge.layouts.zones import offset_lists
 
 __all__ = [
@@ -273,10 +274,10 @@ class RowExpressions:
         """Headers and metadata; or the reason to park the event, if SQL cannot read it."""
         layout = self._layout
         found = self.text(layout.metadata)
-        if layout.headers:
+        if layout.carried:
             pairs = (
-                f"{literal(reference(name).header)}, {self._header(name)}"
-                for name in layout.headers
+                f"{literal(header)}, {self._carried(header, name)}"
+                for header, name in layout.carried.items()
             )
             headers = fragment("headers", headers=", ".join(pairs))
             both = fragment("headers_and_metadata", headers=headers, text=found)
@@ -293,6 +294,13 @@ class RowExpressions:
             problem = literal(missing_payload(layout))
             found = f"IF({self.column(layout.payload)} IS NULL, {problem}, {found})"
         return found
+
+    def _carried(self, header: str, name: str) -> str:
+        """A placed TIMESTAMP is printed in UTC, so it must not be read in the layout's zone."""
+        has_other_zone = self._layout.timezone and self._kind(name) == "timestamp"
+        if has_other_zone and header == placed_name(name):
+            return f"CONCAT({self.text(name)}, '+00:00')"
+        return self._header(name)
 
     def _header(self, name: str) -> str:
         if self._kind(name) not in {*BINARY_TYPES, "bit"}:

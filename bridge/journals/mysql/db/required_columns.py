@@ -19,7 +19,7 @@ _INTEGERS = sorted(INTEGER_TYPES)
 _TYPES = ColumnTypes(
     key=(*_TEXT, *_INTEGERS, "binary(16)", "enum", "uuid"),
     sequence_nr=_INTEGERS,
-    text_payload=(*_TEXT, "json"),
+    text_payload=(*_TEXT, "json", "uuid", *_NUMBER),
     binary_payload=_BYTES,
     times={
         "ms": _NUMBER,

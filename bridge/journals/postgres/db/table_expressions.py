@@ -20,7 +20,7 @@ from bridge.journals.postgres.db.encoding import VALID_TEXT
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
 from bridge.journals.shared.rows.column_sql import ColumnSql
-from bridge.layouts import Layout, reference
+from bridge.layouts import Layout
 from bridge.layouts.references import SCHEMA, TABLE
 
 __all__ = [
@@ -340,12 +340,12 @@ class _PostgresDialect(ColumnSql):
 
     def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:
         pairs = (
-            f"{_literal(reference(name).header)}, {column(name)}::text" for name in layout.headers
+            f"{_literal(header)}, {column(name)}::text" for header, name in layout.carried.items()
         )
         headers = _fill("headers", pairs=", ".join(pairs))
         if layout.metadata is None:
-            return f"{headers}::text" if layout.headers else "NULL"
-        if not layout.headers:
+            return f"{headers}::text" if layout.carried else "NULL"
+        if not layout.carried:
             return _fill("text", column=column(layout.metadata))
         return _fill("headers_and_metadata", column=column(layout.metadata), headers=headers)
 

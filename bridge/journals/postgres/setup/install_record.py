@@ -227,6 +227,7 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
         "event_id": layout.identity,
         "optional_key": layout.optional_key or None,  # earlier records lack it
         "key_format": "bytes" if layout.binary_key else None,
+        "records": list(layout.placed) or None,
     }
 
 

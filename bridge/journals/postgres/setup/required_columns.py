@@ -16,7 +16,7 @@ _JSON = (*_WORDS, "json", "jsonb")
 _TYPES = ColumnTypes(
     key=_TEXTS,
     sequence_nr=_COUNT,
-    text_payload=_JSON,
+    text_payload=(*_JSON, "uuid", *_COUNT),
     binary_payload=("bytea",),
     times={
         "ms": _COUNT,
@@ -70,7 +70,7 @@ def wrong_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[
 def has_formatted_headers(layout: Layout, found: Iterable[PostgresColumn]) -> bool:
     """Return whether a session's settings could change how a header or event id is printed."""
     plain = (*_TEXTS, *_JSON, "boolean", "numeric")
-    printed = (*layout.headers, layout.identity)
+    printed = (*layout.carried.values(), layout.identity)
     return any(column.name in printed and column.type not in plain for column in found)
 
 

@@ -130,11 +130,11 @@ class ColumnSql:
                 return self._fill(f"tags_{kind}", column=column(name))
 
     def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:
-        if not layout.headers:
+        if not layout.carried:
             return self._fill("text", column=column(layout.metadata)) if layout.metadata else "NULL"
         pairs = [
-            f"{self.literal(reference(name).header)}, {self._fill('header', column=column(name))}"
-            for name in layout.headers
+            f"{self.literal(header)}, {self._fill('header', column=column(name))}"
+            for header, name in layout.carried.items()
         ]
         headers = self._fill("metadata", headers=", ".join(pairs))
         if layout.metadata is None:

@@ -17,7 +17,7 @@ from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 from bridge.errors import shortened
 from bridge.journals.shared.rows.raw import SORT_KEY, RawFields, RawRow, fields_of, key_of
 from bridge.layouts import Layout, TagColumn, TagFormat, reference
-from bridge.layouts.references import member_at
+from bridge.layouts.references import PLACED_PREFIX, member_at
 
 __all__ = [
     "BAD_VALUE",
@@ -267,7 +267,7 @@ def _tag_list(found: object) -> _Tags:
 def metadata_parser(layout: Layout) -> Callable[[str], _Metadata]:
     """Return the parser of a raw row's metadata."""
     parse = _own_metadata if layout.is_own else _foreign_metadata
-    if layout.headers and layout.metadata:
+    if layout.carried and layout.metadata:
         parse = _headers_and_metadata
     one_member: Callable[[str], Any] = _ONE_PLAIN_MEMBER.fullmatch
     # An event id or a trace context is usually all there is; matching it is faster than parsing.
@@ -302,11 +302,11 @@ def _json_object(text: str) -> dict[str, Any]:
 
 
 def _as_headers(metadata: dict[str, Any]) -> _Metadata:
-    """Encode values that are not strings as JSON; leave out null and empty ones."""
+    """Encode values that are not strings as JSON; leave out null, and empty headers."""
     return tuple(
         (name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
         for name, value in sorted(metadata.items())
-        if value is not None and value != ""
+        if value is not None and (value != "" or name.startswith(PLACED_PREFIX))
     )
 
 

@@ -20,7 +20,8 @@ from bridge.core.model.numbering import numbered_places
 from bridge.core.model.positions import SortKey
 from bridge.core.model.rows import JournalRow, new_row
 from bridge.journals.shared.rows.mapper import BAD_VALUE, manifest, metadata_parser, tag_parser
-from bridge.layouts import FixedTags, Layout, TagColumn, reference
+from bridge.layouts import FixedTags, Layout, TagColumn
+from bridge.layouts.references import placed_name
 
 __all__ = ["LoggedColumns", "PlainRows", "PlainType"]
 
@@ -54,6 +55,8 @@ class LoggedColumns(NamedTuple):
 
 _PRINTED_AS_CAST = PlainType.INTEGER | PlainType.STRING | PlainType.JSON
 """Types whose cast to text gives the printed value."""
+
+_PLACED_AS_CAST = _PRINTED_AS_CAST | PlainType.TIME
 
 _UNQUOTED_ARRAY = re.compile(r'\{([^"{}]*)\}')
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -148,8 +151,9 @@ class PlainRows:
         tags = layout.tags
         prefixes = tags.prefixes if isinstance(tags, TagColumn) else ()
         own = (layout.tag_column, layout.event_type, layout.content_type_column, layout.metadata)
-        self._described_by = [name for name in (*own, *prefixes, *layout.headers) if name]
-        self._fixed_bytes = len(json.dumps([self._described_by, str(tags)]))
+        self._carried = sorted(layout.carried.items())
+        self._described_by = [name for name in (*own, *prefixes, *layout.carried.values()) if name]
+        self._fixed_bytes = len(json.dumps([self._described_by, str(tags), *layout.placed]))
 
     def events(self, logged: LoggedColumns, first: int | None = None) -> list[JournalRow] | None:
         """Return the event of each of these rows; None unless all are plain.
@@ -212,16 +216,19 @@ class PlainRows:
     def _metadata(self, page: _Page) -> Sequence[tuple[tuple[str, str], ...]]:
         """Return the headers, sorted by name and without empty ones."""
         layout = self._layout
-        if layout.metadata and layout.headers:
+        if layout.metadata and self._carried:
             raise _NotPlainError
         if layout.metadata:
             return page.parsed(layout.metadata, _PRINTED_AS_CAST, self._parse_metadata)
         found: Sequence[tuple[tuple[str, str], ...]] = [()] * page.count
-        for header, name in sorted({reference(n).header: n for n in layout.headers}.items()):
-            texts = page.texts(name)
+        for header, name in self._carried:
+            is_placed = header == placed_name(name)
+            texts = page.texts(name, _PLACED_AS_CAST if is_placed else _PRINTED_AS_CAST)
             own: Iterable[Any] = zip(zip(repeat(header), texts))
             if not all(texts):
-                own = (one if text else () for one, text in zip(own, texts, strict=True))
+                absent = (None,) if is_placed else (None, "")
+                pairs = zip(own, texts, strict=True)
+                own = (() if text in absent else pair for pair, text in pairs)
             found = list(map(add, found, own))
         return found
 

@@ -69,6 +69,8 @@ class RowEvaluator:
         self._session = session
         self._table = table
         found, layout = columns(session, table.table), table.layout
+        # With a zone, only the server marks the placed columns that are in UTC.
+        self._places_local_times = bool(layout.placed and layout.timezone)
         if (time := found.get(layout.timestamp or "")) and time.kind == "timestamp":
             layout = replace(layout, timezone=None)  # the log has it in UTC
         self._layout = layout
@@ -79,7 +81,8 @@ class RowEvaluator:
         self._names = layout.names
         self._payload = reference(layout.payload).column.lower()
         prefixes = layout.tags.prefixes if isinstance(layout.tags, TagColumn) else ()
-        others = (*layout.key, *layout.headers, *prefixes, layout.tag_column, layout.timestamp)
+        carried = layout.carried.values()
+        others = (*layout.key, *carried, *prefixes, layout.tag_column, layout.timestamp)
         more = (layout.event_type, layout.metadata, layout.identity, layout.skip and layout.skip[0])
         self._not_payload = {reference(name).column.lower() for name in (*others, *more) if name}
         # The log describes MariaDB's UUID as BINARY(16).
@@ -108,6 +111,8 @@ class RowEvaluator:
         self, alike: Sequence[CommittedRow], first: int | None
     ) -> list[JournalRow] | None:
         if self._as_keys:  # only the server computes their digests
+            return None
+        if self._places_local_times:
             return None
         rows, committed_ms, places = zip(*alike, strict=True)
         by_column = zip(*[row.values for row in rows], strict=True)

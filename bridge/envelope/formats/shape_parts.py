@@ -1,0 +1,198 @@
+"""One header or one member of a shaped record: where it comes from, and how it is written."""
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from json.encoder import encode_basestring
+from typing import Any, Final, Literal, NamedTuple
+from uuid import NAMESPACE_URL, UUID, uuid5
+
+from bridge.core.model.rows import JournalRow
+from bridge.envelope.formats.base import UnencodableError
+from bridge.envelope.formats.exact_json import is_json, json_text, parse_verbatim
+from bridge.envelope.formats.time_forms import TimeForm, read_time_ns
+
+__all__ = [
+    "EVENT_ID",
+    "EVENT_TIME",
+    "Location",
+    "PartWriter",
+    "Scalar",
+    "ShapePart",
+    "SourceValues",
+]
+
+EVENT_ID: Final = "$id"
+EVENT_TIME: Final = "$time"
+"""With `EVENT_ID`, the sources that stand in for a value which a poller made up when it sent."""
+
+Scalar = Literal["text", "number", "boolean", "json", "uuid"]
+
+_NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
+_BOOLEANS: Final = {"true": "true", "1": "true", "false": "false", "0": "false"}
+_MS_NS: Final = 1_000_000
+
+
+class Location(NamedTuple):
+    """Where a row has a value.
+
+    Attributes:
+        carried_as: the name of a column in the row's metadata; None for the payload.
+        members: the path into its JSON.
+    """
+
+    carried_as: str | None
+    members: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class ShapePart:
+    """A header or a member.
+
+    Attributes:
+        source: a column, a path, `EVENT_ID` or `EVENT_TIME`; None for a constant.
+        location: that of the source. For `EVENT_ID` it is the row's id, if the table has one.
+        constant: its text, which `form` applies to as if a column held it.
+        form: None leaves JSON from the payload or a path as it is, and a column's text a string.
+        omit_null: a member without a value is left out, as a header always is.
+    """
+
+    source: str | None
+    location: Location | None = None
+    constant: str | None = None
+    form: Scalar | TimeForm | None = None
+    omit_null: bool = False
+
+    @property
+    def is_payload(self) -> bool:
+        """Whether its source is the whole payload."""
+        return self.location == Location(None)
+
+
+class SourceValues:
+    """A row's columns, and its JSON documents, each of which is parsed at most once."""
+
+    __slots__ = ("_documents", "columns", "row")
+
+    def __init__(self, row: JournalRow) -> None:
+        self.row = row
+        self.columns: Mapping[str, str] = dict(row.metadata)
+        self._documents: dict[str | None, Any] = {}
+
+    def text(self, name: str | None) -> str | None:
+        """Return the metadata of this name, or for None the payload. Raises ValueError."""
+        if name is not None:
+            return self.columns.get(name)
+        return None if self.row.payload is None else self.row.payload.decode()
+
+    def document(self, name: str | None) -> Any:
+        """Return `text` as parsed JSON. Raises ValueError."""
+        if name not in self._documents:
+            text = self.text(name)
+            self._documents[name] = None if text is None else parse_verbatim(text)
+        return self._documents[name]
+
+
+class PartWriter:
+    """Writes one part for each row.
+
+    Args:
+        label: names the part in the reason for parking a row.
+        id_prefix: returns the text from which, with a row's id, its UUID is derived.
+    """
+
+    def __init__(self, part: ShapePart, label: str, id_prefix: Callable[[JournalRow], str]) -> None:
+        self._part = part
+        self._label = label
+        self._id_prefix = id_prefix
+        self._read = self._reader()
+
+    def as_header(self, values: SourceValues) -> str | None:
+        """Return the part's text; None if it has no value. Raises `UnencodableError`."""
+        try:
+            found = self._read(values)
+            return None if found is None else self._converted(found)
+        except (ValueError, OverflowError):
+            raise self._misfit() from None
+
+    def as_member(self, values: SourceValues) -> str | None:
+        """Return the part as JSON; None if it has no value. Raises `UnencodableError`."""
+        form = self._part.form
+        try:
+            if (found := self._read(values)) is None:
+                return None
+            if form is None:
+                return encode_basestring(found) if type(found) is str else json_text(found)
+            text = self._converted(found)
+        except (ValueError, OverflowError):
+            raise self._misfit() from None
+        is_string = not form.is_number if isinstance(form, TimeForm) else form in ("text", "uuid")
+        return encode_basestring(text) if is_string else text
+
+    def _reader(self) -> Callable[[SourceValues], Any]:
+        """Return a function that finds the part's text, or its parsed JSON at a path."""
+        part = self._part
+        if part.source == EVENT_ID:
+            return self._event_id
+        if part.source == EVENT_TIME:
+            return lambda values: values.row.timestamp_ms
+        if part.location is None:
+            return lambda _: part.constant
+        name, members = part.location
+        if not members:
+            return lambda values: values.text(name)
+        return lambda values: _member_at(values.document(name), members)
+
+    def _event_id(self, values: SourceValues) -> str:
+        """Return the row's id. A relay's sequence number would differ after a re-anchor."""
+        row, location = values.row, self._part.location
+        own_id = values.text(location.carried_as) if location else None
+        event_id = own_id or f"{row.persistence_id}/{row.sequence_nr}"
+        if self._part.form != "uuid":
+            return event_id
+        try:
+            return str(UUID(event_id))
+        except ValueError:
+            return str(uuid5(NAMESPACE_URL, f"{self._id_prefix(row)}/{event_id}"))
+
+    def _converted(self, found: Any) -> str:
+        """Return a value's text in the part's form, without quotes. Raises ValueError."""
+        form = self._part.form
+        text = found if isinstance(found, str) else json_text(found)
+        if isinstance(form, TimeForm):
+            if self._part.source == EVENT_TIME:
+                return form.write(found * _MS_NS)
+            return form.write(read_time_ns(text, form.local_zone))
+        if form == "boolean" and text in _BOOLEANS:
+            return _BOOLEANS[text]
+        if form == "number" and _NUMBER.fullmatch(text):
+            return text
+        if form == "json" and is_json(text.encode()):
+            return text
+        if form in (None, "text", "uuid"):
+            return text
+        raise ValueError(form)
+
+    def _misfit(self) -> UnencodableError:
+        """The reason never quotes the value, which may be personal data."""
+        source, form = self._part.source or "the constant", self._part.form
+        expected = "a time" if isinstance(form, TimeForm) else _EXPECTED.get(form, "text")
+        if self._part.location and self._part.location.members:
+            expected += " in a JSON document"
+        return UnencodableError(f"{source} is not {expected}, which {self._label} needs")
+
+
+_EXPECTED: Final[Mapping[Scalar | None, str]] = {
+    "number": "a number",
+    "boolean": "true, false, 1 or 0",
+    "json": "JSON",
+}
+
+
+def _member_at(document: Any, members: tuple[str, ...]) -> Any:
+    """As in every path of a layout, a string on the way is parsed as JSON in turn."""
+    for name in members:
+        if type(document) is str and document.lstrip().startswith("{"):
+            document = parse_verbatim(document)
+        document = document.get(name) if isinstance(document, dict) else None
+    return document
