@@ -22,7 +22,14 @@ from bridge.journals.mysql.setup.relay_user import check_privileges, check_tempo
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import INSTALLED_TIME, Triggers
 from bridge.journals.mysql.setup.unnumbered_events import count_unlisted, record_keys
-from bridge.journals.ports.findings import Finding, Inspection, duplicate_key, refuse, warning
+from bridge.journals.ports.findings import (
+    Finding,
+    Inspection,
+    duplicate_key,
+    no_unique_key,
+    refuse,
+    warning,
+)
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry
@@ -167,9 +174,12 @@ class MysqlInstaller(Installer):
         # Only a warning: the relay may be another user, who is granted its privileges by hand.
         if not relay_role:
             warn_of_risks(check_temporary_tables(session, table, backfills=False))
-        if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
+        if has_unique_key(session, table):
+            return
+        if "install" not in Triggers(session, table).state:
             for key in session.rows(ddl.statements.get("install", "duplicate_key")):
                 raise duplicate_key(table.table, *key)
+        warn_of_risks([no_unique_key(table.table, table.layout.key)])
 
     def _execute(self, session: MysqlSession, steps: Sequence[MysqlStep]) -> None:
         for step in steps:

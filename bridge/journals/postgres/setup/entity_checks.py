@@ -23,6 +23,7 @@ __all__ = [
     "check_lossy_columns",
     "check_merged_ids",
     "has_unique_key",
+    "is_unique_per_tenant",
 ]
 
 KEY_HINT = (
@@ -103,10 +104,12 @@ def has_unique_key(conn: Connection, layout: Layout, journal: CatalogRelation) -
 def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -> Iterator[Finding]:
     """Warn if two events can have the same id and sequence number.
 
-    Partitioned tables are skipped: their unique keys include the partition key.
+    The unique keys of a partitioned table include the partition key, so only a tenant counts there.
     """
     layout = table.layout
-    if layout.is_own or layout.sequence_nr is None or journal.kind != "r":
+    if layout.is_own or layout.sequence_nr is None:
+        return
+    if journal.kind != "r" and not is_unique_per_tenant(conn, layout, journal):
         return
     if not has_unique_key(conn, layout, journal):
         key = ", ".join(layout.key)
@@ -118,6 +121,14 @@ def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -
             f"the second would be {fate}",
             KEY_HINT,
         )
+
+
+def is_unique_per_tenant(conn: Connection, layout: Layout, journal: CatalogRelation) -> bool:
+    """Return whether the id and the sequence number are unique only together with a tenant."""
+    indexes = catalog.indexes(conn, journal.oid)
+    keys = [set(index.columns) for index in indexes if index.unique]
+    further = [key - set(layout.key) for key in keys if key >= set(layout.key)]
+    return bool(further) and all("tenant" in " ".join(names).lower() for names in further)
 
 
 def check_compaction(

@@ -98,6 +98,7 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     if table.reader is not None:
         yield from check_log(conn, table)
         yield from check_merged_ids(conn, table, journal)
+        yield from check_key(conn, table, journal)
         return
     yield from _check_read_table(conn, table)
     yield from check_sequence(conn, table)

@@ -18,7 +18,12 @@ from bridge.journals.postgres.db.table import JournalTable, Relation
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
-from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
+from bridge.journals.postgres.setup.entity_checks import (
+    KEY_HINT,
+    check_key,
+    has_unique_key,
+    is_unique_per_tenant,
+)
 from bridge.journals.postgres.setup.inspect import server_preconditions, table_preconditions
 from bridge.journals.postgres.setup.install_record import Damage, drift
 from bridge.journals.postgres.setup.install_step import InstallStep, Names
@@ -40,7 +45,7 @@ from bridge.journals.shared.trigger.interruptions import repair_record
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
 
-__all__ = ["install", "plan_for", "uninstall"]
+__all__ = ["install", "plan_for", "require_distinct_events", "uninstall"]
 
 _HOLDS_ROWS = "BRG01"
 _RETRY = LockRetry()
@@ -134,6 +139,26 @@ def uninstall(
     _execute(conn, table, [step], retry)
 
 
+def require_distinct_events(conn: Connection, table: JournalTable) -> None:
+    """Raise `SetupError` if different events have one id and sequence number.
+
+    It may scan the table. A row that only repeats another passes: the relay rightly drops it.
+    """
+    layout = table.layout
+    if layout.is_own or layout.sequence_nr is None or table.is_pattern or table.message_prefix:
+        return
+    refuse(table_preconditions(conn, table))
+    journal = catalog.relation(conn, table.schema, table.table)
+    if journal is None or catalog.missing_privileges(conn, journal.oid, ["SELECT"]):
+        return  # the installation reports it
+    if has_unique_key(conn, layout, journal):
+        return
+    # Two tenants' events are different even if their payloads are equal.
+    has_tenants = is_unique_per_tenant(conn, layout, journal)
+    query = "repeated_key" if has_tenants else "key_with_several_payloads"
+    _require_distinct_keys(conn, _without_parsing(table), query)
+
+
 def _execute(
     conn: Connection, table: JournalTable, steps: list[InstallStep], retry: LockRetry
 ) -> None:
@@ -202,7 +227,7 @@ def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
     risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
     if is_new:
         if layout.sequence_nr and not traits.unique_key:
-            _require_distinct_keys(conn, _without_parsing(table))
+            _require_distinct_keys(conn, _without_parsing(table), "repeated_key")
         risks += check_copy(table)
         risks += _uncertain_order(conn, table) if start != "now" and not layout.parses_text else ()
     warn_of_risks(risks)
@@ -270,8 +295,8 @@ def _without_parsing(table: JournalTable) -> JournalTable:
     return replace(table, columns=replace(keys, headers=(), metadata=None))
 
 
-def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
-    if found := Names(table).query(conn, "repeated_key", journal=stored_source(table)).fetchone():
+def _require_distinct_keys(conn: Connection, table: JournalTable, query: str) -> None:
+    if found := Names(table).query(conn, query, journal=stored_source(table)).fetchone():
         raise SetupError(
             f"{table.display_name} holds several events {shortened(repr(found[0]))}/{found[1]}, of "
             "which only one would be published",

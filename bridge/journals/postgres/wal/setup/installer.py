@@ -58,6 +58,7 @@ class WalInstaller(PostgresInstaller):
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._with_slot(placed) as database:
             base = install.plan_for(database.conn, self._table, relay_role, standbys=self._standbys)
+            self._require_distinct_events(database)
             if _is_intact(database):
                 slot = failover_statements(database)
             else:
@@ -71,6 +72,7 @@ class WalInstaller(PostgresInstaller):
             unfit = tables_of(database).problem(self._table.display_name)
             refuse([*check_server(database.conn), unfit])
             refuse(check_publisher(database.conn, self._table))
+            self._require_distinct_events(database)
             if not _is_intact(database):
                 self._try_replication()
             install.install(database.conn, self._table, relay_role, self._start, self._standbys)
@@ -173,6 +175,11 @@ class WalInstaller(PostgresInstaller):
         with self._with_slot() as database:
             if _is_intact(database):
                 relist_rows(database, self._url, self._start, used, is_stale=is_stale)
+
+    def _require_distinct_events(self, database: WalDatabase) -> None:
+        """Refuse a first backfill that would drop events. An installed journal gets a warning."""
+        if self._start != "now" and database.installed_slot() is None:
+            install.require_distinct_events(database.conn, self._table)
 
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""
