@@ -3,14 +3,23 @@
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from sqlalchemy import Connection, NullPool, column, create_engine, literal_column, select, table
+from sqlalchemy import (
+    Connection,
+    NullPool,
+    column,
+    create_engine,
+    event,
+    literal_column,
+    select,
+    table,
+)
 from sqlalchemy import text as statement
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.sql import ColumnElement, quoted_name
@@ -22,6 +31,7 @@ from bridge.drivers.failures import outage, refused
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.journals.shared.named_sql import like_pattern, named_statements
+from bridge.layouts import THIRD_PARTY_LAYOUTS
 from bridge.ops.discover.guessing import status_columns
 from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
 
@@ -62,6 +72,9 @@ _TRUST: Final = (
 )
 _STEPS: Final = {
     "gtid_mode": ", after enforce_gtid_consistency, by way of OFF_PERMISSIVE and ON_PERMISSIVE"
+}
+_TAG_TABLES: Final = {
+    layout.tag_table.table for layout in THIRD_PARTY_LAYOUTS.values() if layout.tag_table
 }
 _GRANT: Final = re.compile(r"GRANT (.+?) ON (?:\*|`(.+)`)\.\* TO ")
 
@@ -110,24 +123,35 @@ class DatabaseSurvey:
         self._sql = named_statements("bridge.ops.discover", name)
         self._engine = create_engine(parsed, poolclass=NullPool)
         limit_waits(self._engine)
+        if "plain_mode" in self._sql:  # first, because SQLAlchemy adopts the session's quoting
+            event.listen(self._engine, "connect", self._set_plain_mode, insert=True)
+
+    def _set_plain_mode(self, connection: Any, _: object) -> None:
+        with closing(connection.cursor()) as cursor:
+            cursor.execute(self._sql["plain_mode"])
 
     def tables(self) -> list[TableFacts]:
-        """Return all tables that the role can see, without rows."""
+        """Return all tables that the role can see. Only tables of tags come with rows."""
         columns: dict[tuple[str, str], dict[str, ColumnFacts]] = defaultdict(dict)
         keys: dict[tuple[str, str], dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
         partitioned: dict[tuple[str, str], list[str]] = defaultdict(list)
         with self._reading() as conn:
             for listed in self._columns(conn, "readable"):
                 kinds = (k for k in _KINDS if re.fullmatch(_KINDS[k], listed.base_type.lower()))
-                flags = map(bool, (listed.nullable, listed.rises, listed.has_default))
                 owner = listed.schema if self.dialect == "postgresql" else "", listed.table
-                columns[owner][listed.name] = ColumnFacts(next(kinds, "other"), *flags)
+                columns[owner][listed.name] = ColumnFacts(
+                    kind=next(kinds, "other"),
+                    nullable=bool(listed.nullable),
+                    rises=bool(listed.rises),
+                    has_default=bool(listed.has_default),
+                    type_name=listed.base_type,
+                )
             for schema, name, index, one in self._rows(conn, "unique_keys"):
                 keys[schema, name][index].add(one)
             if "partition_keys" in self._sql:
                 for schema, name, one in self._rows(conn, "partition_keys"):
                     partitioned[schema, name].append(one)
-        return [
+        tables = [
             TableFacts(
                 *name,
                 found,
@@ -136,6 +160,7 @@ class DatabaseSurvey:
             )
             for name, found in columns.items()
         ]
+        return [self.sampled(facts) if facts.name in _TAG_TABLES else facts for facts in tables]
 
     def columns_like(self, schema: str, name: str) -> list[CatalogColumn]:
         """Return the columns of the tables that match two patterns with ``*``, in any case."""
@@ -166,13 +191,24 @@ class DatabaseSurvey:
             distinct = {}
             with suppress(DBAPIError):
                 for name in status_columns(facts):
-                    value = self._printed_sql(name, facts.columns[name], _STATUS_LIMIT)
-                    first = select(value.label("status")).select_from(source).limit(_STATUS_ROWS)
-                    values = conn.scalars(select(first.subquery()).distinct().limit(_ROWS))
-                    distinct[name] = tuple(filter(None, values))
+                    distinct[name] = self._distinct(conn, facts, name)
         kinds = [one.kind for one in facts.columns.values()]
         rows = (dict(zip(facts.columns, map(_printed, kinds, row), strict=True)) for row in found)
         return replace(facts, rows=tuple(rows), distinct=distinct)
+
+    def statuses(self, schema: str, table: str, name: str) -> list[str]:
+        """Return some distinct values of a column, sorted; none if they cannot be read."""
+        facts = TableFacts(schema, table, {name: ColumnFacts("text")})
+        with self._reading() as conn, suppress(DBAPIError):
+            facts = replace(facts, distinct={name: self._distinct(conn, facts, name)})
+        return facts.statuses(name)
+
+    def _distinct(self, conn: Connection, facts: TableFacts, name: str) -> tuple[str, ...]:
+        source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
+        value = self._printed_sql(name, facts.columns[name], _STATUS_LIMIT)
+        first = select(value.label("status")).select_from(source).limit(_STATUS_ROWS)
+        values = conn.scalars(select(first.subquery()).distinct().limit(_ROWS))
+        return tuple(filter(None, values))
 
     def local_clock(self, schema: str, table: str, name: str) -> Sequence[Any]:
         """For a column without a zone: the server's zone, its offset, and if it is the default."""

@@ -12,7 +12,7 @@ from bridge.layouts import Layout, reference
 from bridge.layouts.zones import offset_ms, time_zone
 from bridge.ops.check.result import CheckResult, Level
 from bridge.ops.discover.database import DatabaseSurvey
-from bridge.ops.discover.guessing import mark_columns, status_columns, time_ms
+from bridge.ops.discover.guessing import bookkeeping_columns, mark_columns, status_columns, time_ms
 from bridge.ops.discover.tables import ColumnFacts, SampledRow, TableFacts, plain_name, value_at
 
 __all__ = ["differences", "moving_columns", "zone_problems"]
@@ -40,9 +40,9 @@ def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bo
     """Return a sentence for each difference; none for an event store."""
     if layout.is_event_store:
         return []
+    due = list(_due_columns(table, layout, now_ms))
     found = [
-        f"Rows are published at once, also if {name} says that they are due later."
-        for name in _due_columns(table, layout, now_ms)
+        f"Rows are published at once, also if {name} says that they are due later." for name in due
     ]
     if reads_wal and (moving := moving_columns(table, layout)):
         found.append(
@@ -69,7 +69,7 @@ def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bo
             f"The value is {layout.payload} alone, without {' and '.join(outside)}. Consumers that "
             "expect an envelope around it, or the type in another header than ce_type, must change."
         )
-    return [*found, *_unread_columns(table, layout)]
+    return [*found, *_unread_columns(table, layout, due)]
 
 
 def zone_problems(journal: Journal, about: str, now_ms: int) -> Iterator[tuple[CheckResult, str]]:
@@ -159,10 +159,16 @@ def _outside_payload(table: TableFacts, layout: Layout) -> list[str]:
     ]
 
 
-def _unread_columns(table: TableFacts, layout: Layout) -> Iterator[str]:
+def _unread_columns(table: TableFacts, layout: Layout, due: list[str]) -> Iterator[str]:
     unread = [name for name in table.columns if name not in layout.names]
-    for name in unread:
-        if re.fullmatch(_PLACEMENT, plain_name(name)):
-            yield f"{name} is ignored: the hash of the key picks a record's partition."
+    placements = [name for name in unread if re.fullmatch(_PLACEMENT, plain_name(name))]
+    for name in placements:
+        yield f"{name} is ignored: the hash of the key picks a record's partition."
     if headers := [name for name in unread if "header" in plain_name(name)]:
         yield f"No headers come from {', '.join(headers)}: `columns.metadata` needs a JSON object."
+    explained = {*placements, *headers, *due, *bookkeeping_columns(table)}
+    if left_out := [name for name in unread if name not in explained]:
+        yield (
+            f"No record carries {', '.join(left_out)}. To send a column as a header, add it to "
+            "`columns.headers`."
+        )

@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
@@ -13,12 +14,17 @@ from bridge.ops.discover.tables import TableFacts, key_text, plain_name
 __all__ = [
     "Guess",
     "Guesses",
+    "bookkeeping_columns",
     "likelihood",
     "mappings",
     "mark_columns",
+    "names_tenant",
     "names_topic",
+    "numbered_by",
     "status_columns",
     "time_ms",
+    "topic_columns",
+    "unreadable_payload",
 ]
 
 
@@ -83,10 +89,21 @@ _MARK: Final = (
     f"(to(kafka|broker|bus)|flag)?{_WHEN}*"
 )
 _STATUS: Final = "(outbox|publish|send|delivery|processing|event|message)?(status(name|id)?|state)"
+_BOOKKEEPING: Final = (
+    ".*(attempt|retry|retries|error|exception|failure|failed|backoff|expir|heartbeat).*"
+    "|.*((?<![bc])lock|(?<!re)lease)(ed)?(id|by|owner|token|until|at|on|time)?(utc|ms)?"
+    "|(is)?(claim(ed)?(by|at|until|token|owner)|claimed|pending|un(sent|published|processed))"
+    f"|(last|date)?(updated?|modified|modification){_WHEN}*"
+    f"|(last|next)(try|tried|run|sent|poll(ed)?){_WHEN}*|(num|max)?tries|(try|fail|delivery)count"
+    f"|(processed|published|sent|dispatched)by|processing(started)?{_WHEN}*|worker(id)?"
+    f"|dead(letter(ed)?)?({_WHEN}*|reason)|status(changed|updated){_WHEN}*"
+)
+_TENANT: Final = "tenant(id|uuid|key|code|name)?"
 _NOT_A_SOURCE: Final = "inbox|incoming|received|consumed|deadletter|dlq|snapshot|archive|failed"
 _STRINGS: Final = ("text", "enum")
 _SCALARS: Final = (*_STRINGS, "uuid", "integer")
 _DOCUMENTS: Final = ("text", "json", "bytes")
+_UNREADABLE_DOCUMENTS: Final = ("oid", "xml", "hstore")
 _TRUSTED: Final = 2
 _DEPTH: Final = 3
 _MAX_MEMBERS: Final = 200
@@ -232,7 +249,7 @@ class _Guesser:
         unique = [name for key in table.unique if len(key) == 1 for name in key]
         # An entity's version may be declared serial, although the application assigns it.
         rising = [name for name in rising if name in unique or plain_name(name) != "version"]
-        shared = {name for key in table.unique if _numbered_by(key) for name in key}
+        shared = {name for key in table.unique if numbered_by(key) for name in key}
         scalars = {n: k for n, k in self._free.items() if k in _SCALARS and n not in rising}
         named = [n for n in _ranked(_EVENT_ID, _SCALARS, scalars) if n in unique or n not in shared]
         required = [n for n in unique if n in scalars and not table.columns[n].nullable]
@@ -257,7 +274,7 @@ class _Guesser:
     def _key(self) -> None:
         table = self._table
         keys = [key for key in table.unique if key <= {*self._free}]
-        numbered = {pair[0]: pair[1] for key in keys if (pair := _numbered_by(key))}
+        numbered = {pair[0]: pair[1] for key in keys if (pair := numbered_by(key))}
         references = _ranked((f".*{_ID}",), _SCALARS, self._free | self._paths)
         references.pop(self.found["event_type"].value, None)
         entities = [n for n in references if not re.fullmatch(_NO_ENTITY, plain_name(n))]
@@ -331,17 +348,21 @@ def _is_record_key(name: str, ranks: Mapping[str, int]) -> bool:
     return ranks[name] == 0 and not reference(name).members and "partition" not in plain_name(name)
 
 
-def _numbered_by(key: frozenset[str]) -> tuple[str, str] | None:
+def numbered_by(key: frozenset[str]) -> tuple[str, str] | None:
     """Split a unique key into an entity's id and its sequence number, if it is such a pair."""
     numbers = {name for name in key if re.fullmatch(_SEQUENCE, plain_name(name))}
-    return (min(key - numbers), min(numbers)) if len(numbers) == len(key - numbers) == 1 else None
+    ids = key - numbers
+    if len(ids) > 1:
+        ids = frozenset(name for name in ids if not names_tenant(name))
+    return (min(ids), min(numbers)) if len(numbers) == len(ids) == 1 else None
 
 
 def _known_layouts(table: TableFacts, beside: Collection[TableFacts]) -> list[str]:
     """Return the built-in layouts whose columns the table has, the closest first."""
 
     def fits(layout: Layout) -> bool:
-        if not {*layout.names} <= {*table.columns}:
+        optional = {layout.id} if layout.sequence_nr else set()
+        if not {*layout.names} - optional <= {*table.columns}:
             return False
         kinds = {name: facts.kind for name, facts in table.columns.items()}
         time = {"time": "time", "text": "text"}.get(layout.time_format, "integer")
@@ -371,6 +392,8 @@ def mappings(table: TableFacts, beside: Collection[TableFacts] = ()) -> Iterator
         is_binary = table.columns[reference(layout.payload).column].kind == "bytes"
         if is_binary != layout.binary:
             found["payload_format"] = Guess("bytes" if is_binary else "text")
+        if layout.id and layout.id not in table.columns:
+            found["id"] = Guess(False, f"the table has no column {layout.id}")
         key = layout.persistence_id[-1]
         if "key_format" in custom and custom["persistence_id"].value == key:
             found["key_format"] = custom["key_format"]
@@ -409,14 +432,19 @@ def _missing_in(layout: Layout, table: TableFacts, custom: Guesses) -> Iterator[
             yield key, guess
             if key == "persistence_id":
                 yield from ((k, custom[k]) for k in ("optional_key", "key_format") if k in custom)
-        elif name or is_new:
+        elif name:
             reason = "the event id, so events have no order" if name == layout.identity else "empty"
             others = _alternatives([guess.value] if is_new else [])
-            yield key, Guess(name or False, f"{reason}{others}", True)
+            yield key, Guess(name, f"{reason}{others}", True)
+        elif is_new and not layout.typed_payload:
+            yield key, Guess(False, f"the layout has none; or {guess.value}", True)
 
 
 def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
     """Score how much a table looks like a journal or an outbox; 0 if it does not."""
+    if payload := unreadable_payload(table):  # choose the table, so that the error can name it
+        readable = table.columns[payload]._replace(kind="bytes")
+        table = replace(table, columns={**table.columns, payload: readable})
     name, kinds = re.sub("[^a-z]", "", table.name.lower()), _kinds(table)
     if re.search(_NOT_A_SOURCE, name) and "outbox" not in name:
         return 0
@@ -433,7 +461,7 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
         _ranked(_TYPE[:_TRUSTED], _STRINGS, kinds) or topic,
         _ranked(_KEY[:_TRUSTED], _SCALARS, kinds),
         (mark_columns(table) or status_columns(table)) and _ranked(_PAYLOAD[:1], _DOCUMENTS, kinds),
-        any(map(_numbered_by, table.unique)),
+        any(map(numbered_by, table.unique)),
     )
     count = sum(map(bool, signs))
     if not points and not (is_structured and any(signs[:2]) and count > _TRUSTED):
@@ -450,6 +478,42 @@ def mark_columns(table: TableFacts) -> list[str]:
 def status_columns(table: TableFacts) -> list[str]:
     """Return the columns that seem to hold a row's state in another relay."""
     return list(_ranked((_STATUS,), (*_STRINGS, "integer", "boolean"), _kinds(table)))
+
+
+def bookkeeping_columns(table: TableFacts) -> list[str]:
+    """Return the columns that a poller updates after the insert, judged by their names."""
+    marks = {*mark_columns(table), *status_columns(table)}
+    return [
+        name
+        for name in _kinds(table)
+        if name in marks or re.fullmatch(_BOOKKEEPING, plain_name(name))
+    ]
+
+
+def topic_columns(table: TableFacts) -> list[str]:
+    """Return the columns that name a topic or a kind of entity in every sampled row."""
+    named = _ranked(_TOPIC[:_TRUSTED], _STRINGS, _kinds(table))
+    return [name for name in named if len(table.values(name)) == len(table.rows)]
+
+
+def unreadable_payload(table: TableFacts) -> str | None:
+    """Return the column with the likeliest name for a payload, if its type cannot be read."""
+    kinds = _kinds(table)
+    readable = _ranked(_PAYLOAD[:3], _DOCUMENTS, kinds)
+    readable = {name: rank for name, rank in readable.items() if "type" not in plain_name(name)}
+    best_rank = min(readable.values(), default=len(_PAYLOAD))
+    unreadable = _ranked(_PAYLOAD[:3], ["other"], kinds)
+    for name, rank in unreadable.items():
+        # A name such as `value` or `body_size` is no proof: the column may hold a number.
+        is_payload = rank < _TRUSTED or table.columns[name].type_name in _UNREADABLE_DOCUMENTS
+        if is_payload and rank < best_rank:
+            return name
+    return None
+
+
+def names_tenant(name: str) -> bool:
+    """Return whether a column holds a tenant, judged by its name."""
+    return bool(re.fullmatch(_TENANT, plain_name(name)))
 
 
 def names_topic(name: str) -> bool:

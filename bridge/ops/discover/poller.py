@@ -1,7 +1,7 @@
 """Guess what the table's present relay does: its topics, and how it marks a row as sent."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from bridge.config.columns import Columns, layout_of
@@ -10,7 +10,7 @@ from bridge.layouts import Layout, SentMark
 from bridge.ops.discover.guessing import Guess, mark_columns, names_topic, status_columns
 from bridge.ops.discover.tables import TableFacts, plain_name
 
-__all__ = ["sent_guess", "start_guess", "topic_name"]
+__all__ = ["missed_sent_values", "sent_guess", "start_guess", "topic_name"]
 
 _SENT_VALUE: Final = (
     "sent|published|processed|dispatched|delivered|relayed|produced|completed?|done|finished"
@@ -31,6 +31,11 @@ def topic_name(table: TableFacts, name: str, layout: Layout) -> Guess:
             "new topics, because no column names one; for existing topics set `sent`, and "
             '"{tag}" or topics.map'
         )
+        if layout.event_type and layout.event_type != column:
+            reason += (
+                f"; if the event type picks the topic, also set `tags_column: {layout.event_type}` "
+                "in columns, without `tags`"
+            )
         return Guess("{app}.{tag}", reason, True)
     reason = (
         f"the existing topics that {column} names, so stop their producer first; "
@@ -75,6 +80,17 @@ def start_guess(table: TableFacts, layout: Layout) -> Guess | None:
         reason += f"to skip them, add `sent: {{{column}: [VALUE]}}` to columns (seen: {seen}); "
     reason += "`start: now` skips all present rows, so let that relay finish them first"
     return Guess("beginning", reason, True)
+
+
+def missed_sent_values(mark: SentMark, statuses: Iterable[str]) -> list[str]:
+    """Return the statuses that the mark does not match, although they seem to mean sent."""
+    spellings = {value.strip().casefold() for value in mark.values}
+    return [
+        status
+        for status in statuses
+        if status not in mark.values
+        and (status.strip().casefold() in spellings or re.fullmatch(_SENT_VALUE, _word(status)))
+    ]
 
 
 def _marks(table: TableFacts, layout: Layout) -> Iterator[tuple[str, Any]]:

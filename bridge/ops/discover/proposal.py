@@ -14,6 +14,12 @@ from bridge.config.columns import Columns, layout_of
 from bridge.errors import ConfigError, SetupError
 from bridge.layouts import Layout
 from bridge.ops.config_text import validated
+from bridge.ops.discover.adjustments import (
+    key_guesses,
+    shared_key_guesses,
+    tag_guesses,
+    trace_guesses,
+)
 from bridge.ops.discover.differences import moving_columns
 from bridge.ops.discover.guessing import (
     Guess,
@@ -23,6 +29,7 @@ from bridge.ops.discover.guessing import (
     mark_columns,
     status_columns,
 )
+from bridge.ops.discover.payload_type import require_readable_payload
 from bridge.ops.discover.poller import sent_guess, start_guess, topic_name
 from bridge.ops.discover.table_sets import is_archive, kept_apart, matches, pattern
 from bridge.ops.discover.tables import Obstacle, TableFacts
@@ -107,6 +114,7 @@ def propose(
         SetupError: no valid configuration reads it.
     """
     table, problem = groups[0][0], "no column looks like a payload"
+    require_readable_payload(table)
     for mapping in mappings(table, tables):
         options = []
         for keys, columns, topics in _options(settings, mapping, groups, tables):
@@ -151,12 +159,17 @@ def _options(
 ) -> Iterator[tuple[Guesses, Guesses, Guesses]]:
     """Yield a journal's keys, its columns and its topics, the most desirable first."""
     group, table = groups[0], groups[0][0]
-    columns = {key: guess for key, guess in mapping.items() if key != "layout"}
+    joins_ids = backend_of(settings.url).name != "mysql"
     try:
-        layout = layout_of(mapping["layout"].value, Columns.model_validate(_values(columns)))
+        mapping = mapping | tag_guesses(mapping, _layout(mapping), table, tables)
+        mapping = mapping | key_guesses(mapping, _layout(mapping), table, joins_ids=joins_ids)
+        layout = _layout(mapping)
+        if not joins_ids:
+            mapping = mapping | shared_key_guesses(mapping, layout, table)
     except ValidationError:  # `propose` reports it
-        yield {"layout": mapping["layout"]}, columns, {}
+        yield {"layout": mapping["layout"]}, _columns(mapping), {}
         return
+    columns = _columns(mapping)
     topics: Guesses = {}
     if not layout.is_event_store:
         topics["name"] = topic_name(table, mapping["layout"].value, layout)
@@ -176,8 +189,18 @@ def _options(
             reason = f"{reason or 'the likeliest'}; or --table {_listed(others)}"
         place = {"schema": Guess(schema or None), "table": Guess(name, reason, bool(reason))}
         routed = kept_apart(columns, layout, table, *((schema, name) if members[1:] else ("", "")))
+        routed = routed | trace_guesses(routed, layout, table)
         for ordering in _orderings(settings, table, layout):
             yield {"layout": mapping["layout"]} | place | ordering | start, routed, topics
+
+
+def _columns(mapping: Guesses) -> Guesses:
+    return {key: guess for key, guess in mapping.items() if key != "layout"}
+
+
+def _layout(mapping: Guesses) -> Layout:
+    columns = Columns.model_validate(_values(_columns(mapping)))
+    return layout_of(mapping["layout"].value, columns)
 
 
 def _orderings(settings: Settings, table: TableFacts, layout: Layout) -> list[Guesses]:

@@ -7,8 +7,8 @@ from typing import Final
 
 from bridge.layouts import FixedTags, Layout
 from bridge.layouts.references import SCHEMA, TABLE
-from bridge.ops.discover.guessing import Guess, Guesses
-from bridge.ops.discover.tables import TableFacts, plain_name
+from bridge.ops.discover.guessing import Guess, Guesses, names_tenant
+from bridge.ops.discover.tables import TableFacts
 
 __all__ = ["is_archive", "kept_apart", "matches", "pattern"]
 
@@ -17,7 +17,6 @@ _ARCHIVE_WORD: Final = (
     "|dlq|dlt|dead.*|fail.*|errors?|poison|parked|retry|retries"
     "|sent|published|processed|delivered|dispatched|completed?|done"
 )
-_TENANT: Final = "tenant(id|uuid|key|code|name)?"
 
 
 def is_archive(table: TableFacts, alike: Sequence[TableFacts]) -> bool:
@@ -55,7 +54,7 @@ def kept_apart(
 ) -> Guesses:
     """Return the columns, changed so that each record names its tenant or its table."""
     parts = [part for part, glob in ((SCHEMA, schema), (TABLE, name)) if "*" in glob]
-    tenants = [one for one in table.columns if re.fullmatch(_TENANT, plain_name(one))]
+    tenants = [one for one in table.columns if names_tenant(one)]
     tenants = [one for one in tenants if one not in layout.names]
     if layout.sequence_nr or not (parts or tenants):
         return columns

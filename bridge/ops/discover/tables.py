@@ -27,12 +27,14 @@ class ColumnFacts(NamedTuple):
     Attributes:
         kind: text, enum, json, bytes, uuid, integer, time, boolean, array or other.
         rises: the database assigns its values from a sequence.
+        type_name: the database's name for its type.
     """
 
     kind: str
     nullable: bool = False
     rises: bool = False
     has_default: bool = False
+    type_name: str = ""
 
 
 @dataclass(frozen=True)

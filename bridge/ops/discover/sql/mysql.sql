@@ -1,3 +1,7 @@
+-- name: plain_mode
+-- Other modes change the syntax of these statements, and how SHOW GRANTS quotes names.
+SET SESSION sql_mode = '', sql_quote_show_create = 1
+
 -- name: begin
 SET SESSION time_zone = '+00:00', lock_wait_timeout = {seconds};
 START TRANSACTION READ ONLY
@@ -32,6 +36,10 @@ ORDER BY index_name <> 'PRIMARY', index_name
 
 -- name: text
 LEFT(CONVERT({column} USING utf8mb4), {limit})
+
+-- name: boolean
+-- As a string, bit(1) is the byte 0 or 1.
+CAST({column} + 0 AS CHAR)
 
 -- name: bytes
 LEFT({column}, {limit})

@@ -2,7 +2,9 @@
 PRAGMA query_only = ON
 
 -- name: columns
-SELECT '', t.name, c.name, c.type, NOT c."notnull", c.pk = 1 AND upper(c.type) = 'INTEGER',
+SELECT '', t.name, c.name, c.type, NOT (c."notnull" OR c.pk),
+       upper(c.type) = 'INTEGER' AND c.pk = 1
+         AND NOT EXISTS (SELECT 1 FROM pragma_table_info(t.name) WHERE pk > 1),
        c.dflt_value IS NOT NULL, c.type, c.dflt_value IS NOT NULL
 FROM sqlite_master t, pragma_table_info(t.name) c
 WHERE t.type = 'table' AND {wanted}
