@@ -22,6 +22,7 @@ from bridge.ops.check.brokers import check_acls, check_publisher
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
 from bridge.ops.check.schemas import check_registry
+from bridge.ops.check.sent_mark import check_sent_values
 from bridge.ops.check.topics import (
     check_compacted_topic,
     check_dead_letter_topic,
@@ -78,6 +79,7 @@ def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResul
         yield CheckResult("ok", about, where)
     if context.journal.delete_after_ms is not None:
         yield from catch_errors(about, _check_clean_up(context))
+    yield from check_sent_values(context)
     yield from (found for found, _ in zone_problems(context.journal, about, now_ms))
     if unseen := bypassed_finding(context.name, unseen_rows(context)):
         yield result_of_finding(about, unseen)
