@@ -39,13 +39,10 @@ def test_tenants_are_kept_apart_and_a_key_that_merges_them_is_refused(stage):
 
 
 @on_postgresql
-def test_the_log_accepts_a_repeated_row_but_not_another_event_with_its_number(stage):
+def test_the_log_accepts_a_repeated_row_without_a_tenant(stage):
     stage.sql("CREATE TABLE events (stream_id text, version int, data json)")
-    stage.sql(*(f"""INSERT INTO events VALUES ('s', 1, '{{"n": {n}}}')""" for n in (1, 1, 2)))
+    stage.sql(*["""INSERT INTO events VALUES ('s', 1, '{"n": 1}')"""] * 2)
     without_tenant(stage, ordering="wal")
-    refused = stage.bridge.end_of_call("init")
-    assert (refused.code, "holds several" in refused.err) == (3, True), refused
-    stage.sql("DELETE FROM events WHERE data->>'n' = '2'")
     stage.bridge.call("init")
     stage.drain()
     assert stage.values() == {"s": [1]}

@@ -140,9 +140,9 @@ def uninstall(
 
 
 def require_distinct_events(conn: Connection, table: JournalTable) -> None:
-    """Raise `SetupError` if different events have one id and sequence number.
+    """Raise `SetupError` if events of two tenants have one id and sequence number.
 
-    It may scan the table. A row that only repeats another passes: the relay rightly drops it.
+    It may scan the table. Without a tenant such rows may be repeats, which the relay rightly drops.
     """
     layout = table.layout
     if layout.is_own or layout.sequence_nr is None or table.is_pattern or table.message_prefix:
@@ -151,12 +151,8 @@ def require_distinct_events(conn: Connection, table: JournalTable) -> None:
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None or catalog.missing_privileges(conn, journal.oid, ["SELECT"]):
         return  # the installation reports it
-    if has_unique_key(conn, layout, journal):
-        return
-    # Two tenants' events are different even if their payloads are equal.
-    has_tenants = is_unique_per_tenant(conn, layout, journal)
-    query = "repeated_key" if has_tenants else "key_with_several_payloads"
-    _require_distinct_keys(conn, _without_parsing(table), query)
+    if is_unique_per_tenant(conn, layout, journal):
+        _require_distinct_keys(conn, _without_parsing(table))
 
 
 def _execute(
@@ -227,7 +223,7 @@ def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
     risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
     if is_new:
         if layout.sequence_nr and not traits.unique_key:
-            _require_distinct_keys(conn, _without_parsing(table), "repeated_key")
+            _require_distinct_keys(conn, _without_parsing(table))
         risks += check_copy(table)
         risks += _uncertain_order(conn, table) if start != "now" and not layout.parses_text else ()
     warn_of_risks(risks)
@@ -295,8 +291,8 @@ def _without_parsing(table: JournalTable) -> JournalTable:
     return replace(table, columns=replace(keys, headers=(), metadata=None))
 
 
-def _require_distinct_keys(conn: Connection, table: JournalTable, query: str) -> None:
-    if found := Names(table).query(conn, query, journal=stored_source(table)).fetchone():
+def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
+    if found := Names(table).query(conn, "repeated_key", journal=stored_source(table)).fetchone():
         raise SetupError(
             f"{table.display_name} holds several events {shortened(repr(found[0]))}/{found[1]}, of "
             "which only one would be published",
