@@ -13,18 +13,47 @@ __all__ = ["discover"]
 @click.option("--table", metavar="[SCHEMA.]TABLE", help="The table. Default: the likeliest.")
 @click.option("--app", metavar="NAME", help="The app's name. Default: the database's name.")
 @click.option("--helm", is_flag=True, help="Print values for the Helm chart.")
+@click.option(
+    "--topic",
+    "topics",
+    metavar="NAME",
+    multiple=True,
+    help="A topic of the table's poller; repeat it for more. Default: search all topics.",
+)
+@click.option(
+    "--watch",
+    "watch_s",
+    type=click.IntRange(0, 3_600),
+    default=0,
+    metavar="SECONDS",
+    help="Watch the table for so long, if its poller deletes the rows that it has sent.",
+)
 def discover(
-    database_url: str, bootstrap_servers: str, table: str | None, app: str | None, helm: bool
+    database_url: str,
+    bootstrap_servers: str,
+    table: str | None,
+    app: str | None,
+    helm: bool,
+    topics: tuple[str, ...],
+    watch_s: int,
 ) -> None:
     """Print a configuration for an existing outbox or journal.
 
-    Comments in the output mark the guesses and show a sample record. Passwords become variables.
-    Only reads the database, and does not connect to Kafka.
+    If a poller serves the table, the configuration reproduces the last records of its topics.
+    Comments in the output show that proof, mark the guesses and show a sample record. Passwords
+    become variables. Only reads the database and Kafka, and joins no consumer group.
     """
     from bridge.ops.discover.run import discover_config  # noqa: PLC0415 - slow
 
     found = discover_config(
-        database_url, bootstrap_servers, app=app, table=table, helm=helm, environ=os.environ
+        database_url,
+        bootstrap_servers,
+        app=app,
+        table=table,
+        helm=helm,
+        environ=os.environ,
+        topics=topics,
+        watch_s=watch_s,
     )
     click.echo(found.yaml, nl=False)
     click.echo("\n".join(found.notes), err=True)

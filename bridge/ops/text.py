@@ -1,8 +1,11 @@
 """Format values for a terminal, so that untrusted text cannot inject control sequences."""
 
-__all__ = ["age", "at_least", "printable"]
+from collections.abc import Iterable
+
+__all__ = ["age", "at_least", "listed", "printable"]
 
 _STEPS = ((86_400, "d"), (3_600, "h"), (60, "min"))
+_LISTED = 8
 
 
 def printable(text: str) -> str:
@@ -23,3 +26,10 @@ def age(seconds: float) -> str:
 def at_least(count: int, limit_reached: bool) -> str:
     """Format a count that may have been capped at a limit."""
     return f"at least {count}" if limit_reached else str(count)
+
+
+def listed(items: Iterable[object]) -> str:
+    """Name the first few items, and count the others."""
+    names = list(map(str, items))
+    more = f" and {len(names) - _LISTED} more" if len(names) > _LISTED else ""
+    return ", ".join(names[:_LISTED]) + more

@@ -13,11 +13,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from types import SimpleNamespace
 
+import psycopg
 import pytest
-from confluent_kafka.admin import ScramMechanism
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic, ScramMechanism
 from ruamel.yaml import YAML
 
 from bridge.config import load_config
+from bridge.config.env_source import variable_name
 from bridge.errors import BridgeError, SetupError, UnavailableError
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
@@ -28,6 +31,7 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import kafka_topics
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
+from bridge.ops.discover.run import discover_config
 from bridge.projections import MemoryStore, Projection
 from tests.hostile.relays import Bridge, Relay
 from tests.services.certificates import Identity
@@ -637,3 +641,39 @@ def test_sigterm_ends_the_waits_for_a_frozen_broker(secured_kafka, tmp_path, app
                 assert list(pool.map(Relay.terminate, (relay, project))) == [0, 0]
         finally:
             secured_kafka.broker.resume()
+
+
+def test_discover_reads_only_the_topics_that_its_login_may_read(secured_kafka, database_url, app):
+    servers, topics = secured_kafka.address("SASL"), [f"{app}-open", f"{app}-closed"]
+    for request in secured_kafka.admin.create_topics([NewTopic(t, 1) for t in topics]).values():
+        request.result(30)
+    payload = json.dumps({"order": f"{app}-order-1"})
+    producer = Producer({"bootstrap.servers": servers, **secured_kafka.scram("admin")})
+    for topic in topics:
+        producer.produce(topic, payload)
+    assert producer.flush(30) == 0
+    producer.close()
+    with psycopg.connect(database_url) as connection:
+        connection.execute("CREATE TABLE outbox (id serial PRIMARY KEY, payload json NOT NULL)")
+        connection.execute("INSERT INTO outbox VALUES (1, %s)", [payload])
+    secured_kafka.set_password(app)
+    login = {
+        variable_name(("kafka", "properties", name)): value
+        for name, value in secured_kafka.scram(app).items()
+    }
+
+    def notes(environ, *grants):
+        acls = [{"resource": {"type": t, "name": n}, "operations": [o]} for t, n, o in grants]
+        secured_kafka.set_acls(app, acls)
+        found = discover_config(
+            database_url, servers, app=app, table=None, helm=False, environ=environ
+        )
+        assert found.error is None
+        return "\n".join(found.notes)
+
+    assert "BRIDGE_KAFKA__PROPERTIES__" in notes({})
+    assert "The brokers list no topic" in notes(login)
+    reads, sees = ("topic", topics[0], "Read"), ("topic", topics[1], "Describe")
+    allowed = notes(login, reads, sees, ("group", "bridge-unused", "Describe"))
+    assert f"1 of 1 records of `{topics[0]}` reproduced" in allowed
+    assert f"The ACLs do not allow reading {topics[1]}." in allowed

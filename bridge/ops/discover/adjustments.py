@@ -38,7 +38,7 @@ def tag_guesses(
     if table.rows and not has_tags:
         reason = f"no tag was found in {source}, and an event without a tag is not published"
         return {key: Guess(value, reason, unsure=True)}
-    name, reason, _ = mapping["layout"]
+    name, reason = mapping["layout"].value, mapping["layout"].reason
     reason += f"; an event without a tag in {source} is not published"
     reason += f", unless you add `{key}: {value}` to columns"
     return {"layout": Guess(name, reason, unsure=True)}

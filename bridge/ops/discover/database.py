@@ -33,12 +33,14 @@ from bridge.errors import ConfigError, SetupError
 from bridge.journals.shared.named_sql import like_pattern, named_statements
 from bridge.layouts import THIRD_PARTY_LAYOUTS
 from bridge.ops.discover.guessing import status_columns
-from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
+from bridge.ops.discover.tables import ColumnFacts, Obstacle, SampledRow, TableFacts
 
 __all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
 
 _TIMEOUT_S: Final = 10
 _ROWS: Final = 20
+_NEWEST_ROWS: Final = 2_000
+_NEWEST_BYTES: Final = 32 * 2**20
 _STATUS_ROWS: Final = 10_000
 """The newest rows may all be waiting, so the values of a status come from more rows."""
 _STATUS_LIMIT: Final = 64
@@ -175,26 +177,43 @@ class DatabaseSurvey:
 
     def sampled(self, facts: TableFacts, newest_by: str | None = None) -> TableFacts:
         """Add a few rows, the newest if an index finds them; none if they cannot be read."""
-        selected = [
-            self._printed_sql(name, one, _VALUE_LIMIT).label(f"value {number}")
-            for number, (name, one) in enumerate(facts.columns.items())
-        ]
-        source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
-        ids = [name for name, one in facts.columns.items() if one.rises and {name} in facts.unique]
-        order: list[Any] = [column(name).desc() for name in ([newest_by] if newest_by else ids)]
-        query = select(*selected).select_from(source).order_by(*order).limit(_ROWS)
         with self._reading() as conn:
             try:
-                found = conn.execute(query).all()
+                rows = self._newest(conn, facts, newest_by or _rising_id(facts), _ROWS)
             except DBAPIError:  # no privilege, or a lock: the output says that no row was read
                 return facts
             distinct = {}
             with suppress(DBAPIError):
                 for name in status_columns(facts):
                     distinct[name] = self._distinct(conn, facts, name)
+        return replace(facts, rows=rows, distinct=distinct)
+
+    def newest_rows(self, facts: TableFacts, newest_by: str | None) -> Sequence[SampledRow]:
+        """Return enough of a sampled table's newest rows to find those of a topic's last records.
+
+        Args:
+            newest_by: finds them if the table has no rising id. That may take a scan, which the
+                server cancels if it takes long; the sampled rows are returned then.
+        """
+        sizes = [sum(len(value or "") for value in row.values()) for row in facts.rows]
+        limit = max(_ROWS, min(_NEWEST_ROWS, _NEWEST_BYTES // max([1, *sizes])))
+        with self._reading() as conn, suppress(DBAPIError):
+            return self._newest(conn, facts, _rising_id(facts) or newest_by, limit)
+        return facts.rows
+
+    def _newest(
+        self, conn: Connection, facts: TableFacts, newest_by: str | None, limit: int
+    ) -> tuple[SampledRow, ...]:
+        selected = [
+            self._printed_sql(name, one, _VALUE_LIMIT).label(f"value {number}")
+            for number, (name, one) in enumerate(facts.columns.items())
+        ]
+        source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
+        order: list[Any] = [column(newest_by).desc()] if newest_by else []
+        found = conn.execute(select(*selected).select_from(source).order_by(*order).limit(limit))
         kinds = [one.kind for one in facts.columns.values()]
-        rows = (dict(zip(facts.columns, map(_printed, kinds, row), strict=True)) for row in found)
-        return replace(facts, rows=tuple(rows), distinct=distinct)
+        texts = (map(_printed, kinds, row) for row in found)
+        return tuple(dict(zip(facts.columns, row, strict=True)) for row in texts)
 
     def statuses(self, schema: str, table: str, name: str) -> list[str]:
         """Return some distinct values of a column, sorted; none if they cannot be read."""
@@ -283,6 +302,11 @@ class DatabaseSurvey:
         except DBAPIError as error:
             what = f"{self._backend.title}: {' '.join(str(error.orig).split())}"
             raise connection_error(error.orig, what, reached=False) or outage(what) from None
+
+
+def _rising_id(facts: TableFacts) -> str | None:
+    ids = (name for name, one in facts.columns.items() if one.rises and {name} in facts.unique)
+    return next(ids, None)
 
 
 def _printed(kind: str, value: Any) -> Any:

@@ -36,8 +36,14 @@ _ZONE_HINT: Final = (
 )
 
 
-def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bool) -> list[str]:
-    """Return a sentence for each difference; none for an event store."""
+def differences(
+    table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bool, knows_records: bool = False
+) -> list[str]:
+    """Return a sentence for each difference; none for an event store.
+
+    Args:
+        knows_records: the relay's records were compared, so guesses about them are left out.
+    """
     if layout.is_event_store:
         return []
     due = list(_due_columns(table, layout, now_ms))
@@ -64,6 +70,8 @@ def differences(table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bo
             f"Only {layout.timestamp} orders the present rows, so those with equal times may be "
             "published out of order. Set `columns.id`, or let the present relay finish them first."
         )
+    if knows_records:
+        return found
     if outside := _outside_payload(table, layout):
         found.append(
             f"The value is {layout.payload} alone, without {' and '.join(outside)}. Consumers that "

@@ -15,6 +15,7 @@ __all__ = [
     "Guess",
     "Guesses",
     "bookkeeping_columns",
+    "is_outbox",
     "likelihood",
     "mappings",
     "mark_columns",
@@ -29,11 +30,16 @@ __all__ = [
 
 
 class Guess(NamedTuple):
-    """The value of a configuration key, with its reason. None leaves the key out."""
+    """The value of a configuration key, with its reason. None leaves the key out.
+
+    Attributes:
+        proved: a poller's records confirm it.
+    """
 
     value: Any
     reason: str = ""
     unsure: bool = False
+    proved: bool = False
 
 
 Guesses = dict[str, Guess]
@@ -208,6 +214,10 @@ class _Guesser:
 
     def _payload(self) -> bool:
         table = self._table
+        if table.stand_in_payload:
+            self.found["payload"] = Guess(table.stand_in_payload, "no column looks like one", True)
+            self.found["content_type"] = Guess("text/plain")
+            return True
         others = _ranked(
             (*_METADATA, ".*(error|exception|type|response).*"), _DOCUMENTS, self._free
         )
@@ -402,7 +412,7 @@ def mappings(table: TableFacts, beside: Collection[TableFacts] = ()) -> Iterator
         numbered = {"layout": Guess("custom"), **custom}
         both = [numbered, {key: numbered[key] for key in numbered if key != "sequence_nr"}]
         # `columns.sent` needs a layout without sequence numbers.
-        is_polled = _is_outbox(table) and (mark_columns(table) or status_columns(table))
+        is_polled = is_outbox(table) and (mark_columns(table) or status_columns(table))
         yield from reversed(both) if is_polled else both
 
 
@@ -414,7 +424,8 @@ def _own_order(layout: Layout, custom: Guesses) -> Guesses:
     return {key: custom[key] for key in keys if key in custom}
 
 
-def _is_outbox(table: TableFacts) -> bool:
+def is_outbox(table: TableFacts) -> bool:
+    """Return whether a table's name says that it is an outbox."""
     return bool(re.search("outbox|outgoing|outbound", re.sub("[^a-z.]", "", str(table).lower())))
 
 
@@ -448,7 +459,7 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
     name, kinds = re.sub("[^a-z]", "", table.name.lower()), _kinds(table)
     if re.search(_NOT_A_SOURCE, name) and "outbox" not in name:
         return 0
-    points = 10 * bool(_known_layouts(table, beside)) + 5 * _is_outbox(table)
+    points = 10 * bool(_known_layouts(table, beside)) + 5 * is_outbox(table)
     payloads = _ranked(_PAYLOAD[:3], _DOCUMENTS, kinds)
     is_structured = any(
         kinds[one] != "text" or not table.rows or _holds_json(table, one) for one in payloads

@@ -1,7 +1,7 @@
 """Write a proposal as YAML, with its guesses in comments and without passwords."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
@@ -39,7 +39,7 @@ def url_without_secrets(url: str, environ: Mapping[str, str]) -> tuple[str, list
 
 
 def proposal_yaml(
-    settings: Settings, proposal: Proposal, report: Mapping[str, list[str]], url: str | None
+    settings: Settings, proposal: Proposal, report: Mapping[str, Sequence[str]], url: str | None
 ) -> str:
     """Return `bridge.yaml`; without `url`, the chart's values, which take it from a Secret."""
     secret = f"{settings.app}-db"
@@ -53,6 +53,8 @@ def proposal_yaml(
         if (age := proposal.delete_after_ms) is not None:
             line = f"delete_after_ms: {age}  # {_CLEAN_UP}"
             journal.yaml_set_comment_before_after_key("topics", line, indent=4 if url else 6)
+    if shape := {name: _section(parts) for name, parts in proposal.records.items() if parts}:
+        journal["records"] = shape
     document = CommentedMap(settings.document(journal) | {"app": _scalar(settings.app)})
     document.yaml_add_eol_comment(_OWN_APP, "app", column=0)
     if url is not None:
@@ -63,8 +65,9 @@ def proposal_yaml(
 
 def _section(guesses: Guesses) -> CommentedMap:
     section = CommentedMap()
-    for key, guess in guesses.items():
+    for name, guess in guesses.items():
         if guess.value is not None:
+            key = name if _PLAIN.fullmatch(name) else DoubleQuotedScalarString(name)
             section[key] = _scalar(guess.value)
             if guess.reason:
                 section.yaml_add_eol_comment(_mark(guess), key, column=0)
@@ -72,7 +75,9 @@ def _section(guesses: Guesses) -> CommentedMap:
 
 
 def _mark(guess: Guess) -> str:
-    return f"# {'UNSURE' if guess.unsure else 'guess'}: {printable(guess.reason)}"
+    if guess.unsure:
+        return f"# UNSURE: {printable(guess.reason)}"
+    return f"# {'proved' if guess.proved else 'guess'}: {printable(guess.reason)}"
 
 
 def _scalar(value: Any) -> Any:

@@ -10,7 +10,14 @@ from bridge.layouts import Layout, SentMark
 from bridge.ops.discover.guessing import Guess, mark_columns, names_topic, status_columns
 from bridge.ops.discover.tables import TableFacts, plain_name
 
-__all__ = ["missed_sent_values", "sent_guess", "start_guess", "topic_name"]
+__all__ = [
+    "missed_sent_values",
+    "named_marks",
+    "sent_guess",
+    "sent_rows",
+    "start_guess",
+    "topic_name",
+]
 
 _SENT_VALUE: Final = (
     "sent|published|processed|dispatched|delivered|relayed|produced|completed?|done|finished"
@@ -49,28 +56,28 @@ def topic_name(table: TableFacts, name: str, layout: Layout) -> Guess:
 def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Guess | None:
     """Return `columns.sent`; None if nothing hints at a poller, or its mark is unknown."""
     # If two columns disagree, repeating a row is better than losing it.
-    marks = sorted(_marks(table, layout), key=lambda mark: sum(_sent_rows(table, *mark)))
+    marks = sorted(named_marks(table, layout), key=lambda mark: sum(sent_rows(table, *mark)))
     if not marks:
         if not keeps_topics or _unknown_marks(table):
             return None
         reason = "no column marks sent rows, so all present rows are published; or `start: now`"
         return Guess(False, reason, True)
     (column, value), *others = marks
-    sent = _sent_rows(table, column, value)
+    sent = sent_rows(table, column, value)
     seen = f"{sum(sent)} of the {len(sent)} sampled rows" if any(sent) else "no sampled row"
     reason = f"rows that have this mark at `bridge init` are not published (found in {seen})"
     if column in status_columns(table):
         rest = [one for one in table.statuses(column) if one not in value[column]]
         reason += f"; rows with {', '.join(rest[:_LISTED]) or 'any other value'} are published"
     for other, its_value in others:
-        differs = _sent_rows(table, other, its_value) != sent
+        differs = sent_rows(table, other, its_value) != sent
         reason += f"; or {other}" + (", which marks other rows" if differs else "")
     return Guess(value, reason, True)
 
 
 def start_guess(table: TableFacts, layout: Layout) -> Guess | None:
     """Return `start` with a warning, for a table with a mark that `columns.sent` does not name."""
-    columns = [*(name for name, _ in _marks(table, layout)), *_unknown_marks(table)]
+    columns = [*(name for name, _ in named_marks(table, layout)), *_unknown_marks(table)]
     if not columns:
         return None
     column = columns[0]
@@ -93,7 +100,7 @@ def missed_sent_values(mark: SentMark, statuses: Iterable[str]) -> list[str]:
     ]
 
 
-def _marks(table: TableFacts, layout: Layout) -> Iterator[tuple[str, Any]]:
+def named_marks(table: TableFacts, layout: Layout) -> Iterator[tuple[str, Any]]:
     """Yield columns with their values of `sent`. A status is best: failures may get a time too."""
     for name in status_columns(table):
         if sent := [v for v in table.statuses(name) if re.fullmatch(_SENT_VALUE, _word(v))]:
@@ -118,7 +125,7 @@ def _word(value: str) -> str:
 
 def _can_be_unset(table: TableFacts, name: str) -> bool:
     """A time that every insert sets, such as `published_at DEFAULT now()`, marks nothing."""
-    facts, sent = table.columns[name], _sent_rows(table, name, name)
+    facts, sent = table.columns[name], sent_rows(table, name, name)
     values = set(map(str, table.values(name)))
     if facts.kind == "boolean" or (facts.kind == "integer" and values <= {"0", "1"}):
         return True
@@ -128,6 +135,7 @@ def _can_be_unset(table: TableFacts, name: str) -> bool:
     return facts.nullable and not facts.has_default and (facts.kind == "time" or any(sent))
 
 
-def _sent_rows(table: TableFacts, column: str, value: Any) -> list[bool]:
+def sent_rows(table: TableFacts, column: str, value: Any) -> list[bool]:
+    """Return for each sampled row whether it has the mark, a value of `columns.sent`."""
     mark = layout_of("custom", Columns(sent=value)).sent or SentMark(column)
     return [bool(re.match(mark.pattern, str(row.get(column)))) for row in table.rows]

@@ -1,9 +1,9 @@
 """Choose the table and the ordering. The configuration model decides which are possible."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from pydantic import ValidationError
@@ -24,21 +24,31 @@ from bridge.ops.discover.differences import moving_columns
 from bridge.ops.discover.guessing import (
     Guess,
     Guesses,
+    is_outbox,
     likelihood,
     mappings,
     mark_columns,
     status_columns,
+    unreadable_payload,
 )
 from bridge.ops.discover.payload_type import require_readable_payload
 from bridge.ops.discover.poller import sent_guess, start_guess, topic_name
 from bridge.ops.discover.table_sets import is_archive, kept_apart, matches, pattern
 from bridge.ops.discover.tables import Obstacle, TableFacts
-from bridge.ops.text import printable
+from bridge.ops.text import listed, printable
 
-__all__ = ["JOURNAL", "Proposal", "Settings", "candidates", "not_found", "propose"]
+__all__ = [
+    "JOURNAL",
+    "Proposal",
+    "Settings",
+    "candidates",
+    "not_found",
+    "propose",
+    "revised",
+    "with_stand_in_payload",
+]
 
 JOURNAL: Final = "outbox"
-_LISTED: Final = 8
 _WEEK_MS: Final = 7 * 24 * 3_600_000
 
 
@@ -66,6 +76,7 @@ class Proposal:
         for_log: the further obstacles that ruled out reading the log.
         for_trigger: the obstacles of a trigger, if that avoids changes that the log requires.
         delete_after_ms: a value that the configuration would accept, if there is one.
+        records: the sections ``value`` and ``headers`` of the journal's ``records``.
     """
 
     config: Config
@@ -77,6 +88,7 @@ class Proposal:
     for_log: Sequence[Obstacle] = ()
     for_trigger: Sequence[Obstacle] = ()
     delete_after_ms: int | None = None
+    records: Mapping[str, Guesses] = field(default_factory=dict)
 
 
 def candidates(tables: Sequence[TableFacts], wanted: str | None) -> list[list[TableFacts]]:
@@ -97,7 +109,7 @@ def candidates(tables: Sequence[TableFacts], wanted: str | None) -> list[list[Ta
 def not_found(tables: Sequence[TableFacts], wanted: str | None) -> SetupError:
     """Return the error for a database without candidates."""
     what = f"table {wanted} was not found" if wanted else "no journal or outbox table was found"
-    hint = f"name one of these with --table: {printable(_listed(tables))}"
+    hint = f"name one of these with --table: {printable(listed(tables))}"
     empty = "the role sees no table of an application: check the URL's database and the grants"
     return SetupError(what, hint if tables else empty, code="journal-unfit")
 
@@ -118,9 +130,7 @@ def propose(
     for mapping in mappings(table, tables):
         options = []
         for keys, columns, topics in _options(settings, mapping, groups, tables):
-            sections = {"columns": _values(columns), "topics": _values(topics)}
-            journal = {"url": settings.url, **_values(keys)}
-            journal |= {name: section for name, section in sections.items() if section}
+            journal = _journal_keys(settings, keys, columns, topics, {})
             try:
                 config = validated(settings.document(journal))
             except ConfigError as error:
@@ -143,6 +153,45 @@ def propose(
             return replace(best, for_log=for_log, for_trigger=for_trigger)
     hint = "name another table with --table, or write `columns` by hand"
     raise SetupError(printable(f"{table} cannot be read: {problem}"), hint, code="journal-unfit")
+
+
+def revised(settings: Settings, proposal: Proposal) -> Proposal:
+    """Return a proposal whose guesses have changed with its new configuration.
+
+    Raises:
+        ConfigError: that is invalid.
+    """
+    sections = (proposal.keys, proposal.columns, proposal.topics, proposal.records)
+    journal = _journal_keys(settings, *sections)
+    config = validated(settings.document(journal))
+    return replace(proposal, config=config, delete_after_ms=_clean_up(settings, journal))
+
+
+def with_stand_in_payload(tables: Sequence[TableFacts], wanted: str | None) -> TableFacts | None:
+    """Return an outbox table whose poller must build its values from columns, as none is a payload.
+
+    Its id stands in, because a row without a payload is parked.
+    """
+    for table in tables:
+        is_meant = wanted in (table.name, str(table)) if wanted else is_outbox(table)
+        ids = [name for key in table.unique if len(key) == 1 for name in key]
+        has_payload = unreadable_payload(table) or any(mappings(table, tables))
+        if is_meant and ids and not has_payload:
+            return replace(table, stand_in_payload=ids[0])
+    return None
+
+
+def _journal_keys(
+    settings: Settings,
+    keys: Guesses,
+    columns: Guesses,
+    topics: Guesses,
+    records: Mapping[str, Guesses],
+) -> dict[str, Any]:
+    shape = {name: _values(parts) for name, parts in records.items() if parts}
+    sections = {"columns": _values(columns), "topics": _values(topics), "records": shape}
+    journal = {"url": settings.url, **_values(keys)}
+    return journal | {name: section for name, section in sections.items() if section}
 
 
 def _effort(option: Proposal) -> tuple[bool, bool]:
@@ -184,9 +233,9 @@ def _options(
             continue
         reason = ""
         if len(members) > 1:
-            reason = f"{_listed(members)}, and later matches; none may get copies of another's rows"
+            reason = f"{listed(members)}, and later matches; none may get copies of another's rows"
         if others := [one for each in groups for one in each if one not in members]:
-            reason = f"{reason or 'the likeliest'}; or --table {_listed(others)}"
+            reason = f"{reason or 'the likeliest'}; or --table {listed(others)}"
         place = {"schema": Guess(schema or None), "table": Guess(name, reason, bool(reason))}
         routed = kept_apart(columns, layout, table, *((schema, name) if members[1:] else ("", "")))
         routed = routed | trace_guesses(routed, layout, table)
@@ -226,8 +275,3 @@ def _clean_up(settings: Settings, journal: dict[str, Any]) -> int | None:
 
 def _values(guesses: Guesses) -> dict[str, Any]:
     return {key: guess.value for key, guess in guesses.items() if guess.value is not None}
-
-
-def _listed(tables: Sequence[TableFacts]) -> str:
-    more = f" and {len(tables) - _LISTED} more" if len(tables) > _LISTED else ""
-    return ", ".join(map(str, tables[:_LISTED])) + more

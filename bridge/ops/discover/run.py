@@ -1,16 +1,27 @@
 """Survey a database, and report the proposal."""
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from bridge.errors import SetupError
 from bridge.ops.config_text import app_name, validated
 from bridge.ops.discover.database import DatabaseSurvey
 from bridge.ops.discover.differences import differences, zone_problems
-from bridge.ops.discover.guessing import Guess, likelihood
+from bridge.ops.discover.guessing import Guess, likelihood, mappings
+from bridge.ops.discover.learning.take_over import Search, compare_with_poller
 from bridge.ops.discover.output import proposal_yaml, url_without_secrets
-from bridge.ops.discover.proposal import JOURNAL, Proposal, Settings, candidates, not_found, propose
+from bridge.ops.discover.proposal import (
+    JOURNAL,
+    Proposal,
+    Settings,
+    candidates,
+    not_found,
+    propose,
+    revised,
+    with_stand_in_payload,
+)
 from bridge.ops.discover.sample import sample_record
 from bridge.ops.discover.tables import TableFacts
 from bridge.ops.text import printable
@@ -38,30 +49,36 @@ def discover_config(
     table: str | None,
     helm: bool,
     environ: Mapping[str, str],
+    topics: Sequence[str] = (),
+    watch_s: float = 0,
 ) -> DiscoveredConfig:
-    """Propose a configuration; raise `SetupError` if there is no table to propose one for."""
+    """Propose a configuration; raise `SetupError` if there is no table to propose one for.
+
+    Args:
+        topics, watch_s: see `Search`.
+    """
     survey = DatabaseSurvey(url)
     name = app or app_name(survey.name.rpartition("/")[2].removesuffix(".db"))
     settings = Settings(url, name, bootstrap_servers)
     validated(settings.document({"url": url, "layout": "bridge"}))  # the arguments alone
     tables = [t for t in survey.tables() if "bridge_" not in (t.schema[:7], t.name[:7])]
-    groups = candidates(tables, table)
-    groups[:_SAMPLED_SHAPES] = [_sampled(survey, group) for group in groups[:_SAMPLED_SHAPES]]
-    # The rows may show that a table is no journal after all.
-    groups = [group for group in groups if table or likelihood(group[0], tables)]
-    if not groups:
-        raise not_found(tables, table)
-    proposal = propose(settings, groups, tables, survey.obstacles(groups[0][0]))
+    guessed = _guessed(survey, settings, tables, table)
+    poller = compare_with_poller(survey, settings, guessed, Search(environ, topics, watch_s))
+    if guessed.table.stand_in_payload and not poller.proof:
+        raise _no_payload(guessed.table, poller.account)
+    proposal = poller.proposal
     shown_url, variables = url_without_secrets(url, environ)
     todo = [f"Set the environment variable {variable}." for variable in variables]
     if helm:
         todo = [f'kubectl create secret generic {name}-db --from-literal=url="$DATABASE_URL"']
     record, parked = sample_record(proposal)
     journal = proposal.config.journals[JOURNAL]
-    for found, zone in zone_problems(journal, "", int(time.time() * 1000)):
-        proposal.columns["timezone"] = Guess(zone, found.what, unsure=True)
     advice = {
+        "Proof": poller.proof,
+        "UNSURE": poller.doubts,
+        "Topics": poller.account,
         "Before `bridge init`": [*(one.remedy for one in proposal.required), *todo],
+        "After `bridge init`, before the relay": poller.next_steps,
         "For the log instead, or many tables, do this and rerun discover before `bridge init`": [
             one.remedy for one in proposal.for_log
         ],
@@ -73,6 +90,7 @@ def discover_config(
             journal.effective_layout,
             int(time.time() * 1000),
             reads_wal=journal.ordering == "wal",
+            knows_records=bool(poller.proof),
         ),
         f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
     }
@@ -83,6 +101,36 @@ def discover_config(
         notes += [f"{title}:", *(f"  {item}" for item in items)] if items else []
     yaml = proposal_yaml(settings, proposal, report, None if helm else shown_url)
     return DiscoveredConfig(yaml, list(map(printable, notes)), _error(proposal, record, parked))
+
+
+def _guessed(
+    survey: DatabaseSurvey, settings: Settings, tables: list[TableFacts], wanted: str | None
+) -> Proposal:
+    """Return the proposal that the database alone suggests."""
+    groups = candidates(tables, wanted)
+    groups[:_SAMPLED_SHAPES] = [_sampled(survey, group) for group in groups[:_SAMPLED_SHAPES]]
+    # The rows may show that a table is no journal after all.
+    groups = [group for group in groups if wanted or likelihood(group[0], tables)]
+    if not groups or not any(mappings(groups[0][0], tables)):
+        plain = with_stand_in_payload(tables, wanted)
+        groups = [[survey.sampled(plain)]] if plain else groups
+    if not groups:
+        raise not_found(tables, wanted)
+    proposal = propose(settings, groups, tables, survey.obstacles(groups[0][0]))
+    journal = proposal.config.journals[JOURNAL]
+    for found, zone in zone_problems(journal, "", int(time.time() * 1000)):
+        columns = proposal.columns | {"timezone": Guess(zone, found.what, unsure=True)}
+        proposal = revised(settings, replace(proposal, columns=columns))
+    return proposal
+
+
+def _no_payload(table: TableFacts, account: Sequence[str]) -> SetupError:
+    what = f"{table} cannot be read: no column looks like a payload, and no record shows the value"
+    hint = (
+        "if its poller deletes the rows that it has sent, add `--watch 60` while it runs; "
+        "or name another table with --table, or write `columns` by hand"
+    )
+    return SetupError(printable(" ".join([f"{what}.", *account])), hint, code="journal-unfit")
 
 
 def _sampled(survey: DatabaseSurvey, group: list[TableFacts]) -> list[TableFacts]:
@@ -98,7 +146,12 @@ def _summary(proposal: Proposal) -> list[str]:
     how = "with a trigger" if journal.install else "without a trigger"
     table = ".".join(filter(None, [journal.schema_name, journal.table]))
     topics = {f"topics.{key}": guess for key, guess in proposal.topics.items()}
-    guesses = (proposal.keys | proposal.columns | topics).items()
+    parts = {
+        f"records.{section}.{name}": guess
+        for section, guesses in proposal.records.items()
+        for name, guess in guesses.items()
+    }
+    guesses = (proposal.keys | proposal.columns | topics | parts).items()
     return [
         f"{table}: layout {journal.layout}, ordering {journal.effective_ordering}, {how}",
         *(f"Check {key}: {guess.value}: {guess.reason}" for key, guess in guesses if guess.unsure),

@@ -1,40 +1,40 @@
-"""Show a sampled row as a record. The relay's own code converts and encodes it."""
+"""Turn sampled rows into records. The relay's own code converts and encodes them."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final
 
+from bridge.config import Config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.records import RowEncoder, TopicFacts
+from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.errors import shortened
 from bridge.journals.shared.rows.mapper import RAW_PREFIX, RowMapper
 from bridge.kafka.factory import topic_names
+from bridge.kafka.record_formats import formatter_of
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 from bridge.layouts.references import SCHEMA, TABLE
 from bridge.ops.discover.guessing import time_ms
 from bridge.ops.discover.proposal import JOURNAL, Proposal
-from bridge.ops.discover.tables import SampledRow, TableFacts, key_text, value_at
+from bridge.ops.discover.tables import SampledRow, TableFacts, key_text, text_at
 from bridge.redact import redact
 
-__all__ = ["sample_record"]
+__all__ = ["encoded_rows", "sample_record"]
 
 _UNLIMITED: Final = 2**31 - 1
+_OWN_PREFIXES: Final = ("ce_", "bridge_")
 
 
 def sample_record(proposal: Proposal) -> tuple[list[str], list[str]]:
     """Return the lines that describe one record, and why other sampled rows would be parked."""
-    table, journal = proposal.table, proposal.config.journals[JOURNAL]
-    rows = [_journal_row(journal.effective_layout, table, row) for row in table.rows]
-    encoder = RowEncoder(topic_names(proposal.config, JOURNAL), journal.source, event_times=False)
-    topics = {
-        name: TopicFacts(name, "", 1, _UNLIMITED, -1, _UNLIMITED, _UNLIMITED, append_time=True)
-        for name in encoder.topics_of(rows)
-    }
-    encoded = encoder.encode(rows, topics, 0)
+    encoded = encoded_rows(proposal.config, JOURNAL, proposal.table, proposal.table.rows, {})
+    placed = proposal.records.get("headers", {})
     problems = [redact(str(one.problem)) for one in encoded if one.problem]
     for record in (record for one in encoded for record in one.records):
         headers = dict(record.headers)
-        own = [f"{name}={value!s}" for name, value in record.headers if name[:3] != "ce_"]
+        names = (name for name in headers if name in placed or not name.startswith(_OWN_PREFIXES))
+        own = [f"{name}={headers[name]!s}" for name in names]
         parts = {
             "topic": record.topic,
             "key": record.key.decode(),
@@ -46,15 +46,37 @@ def sample_record(proposal: Proposal) -> tuple[list[str], list[str]]:
     return [], problems
 
 
+def encoded_rows(
+    config: Config,
+    journal: str,
+    table: TableFacts,
+    rows: Sequence[SampledRow],
+    partitions: Mapping[str, int],
+) -> list[EncodedRow[OutboundRecord]]:
+    """Encode rows for topics without limits.
+
+    Args:
+        partitions: the partition count of each topic; another topic has one.
+    """
+    layout, source = config.journals[journal].effective_layout, config.source_of(journal)
+    events = [_journal_row(layout, table, row) for row in rows]
+    formatter = formatter_of(config, journal, source)
+    names = topic_names(config, journal)
+    encoder = RowEncoder(names, source, event_times=False, formatter=formatter)
+    topics = {name: _unlimited(name, partitions.get(name, 1)) for name in encoder.topics_of(events)}
+    return encoder.encode(events, topics, 0)
+
+
+def _unlimited(name: str, partitions: int) -> TopicFacts:
+    return TopicFacts(
+        name, "", partitions, _UNLIMITED, -1, _UNLIMITED, _UNLIMITED, append_time=True
+    )
+
+
 def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalRow:
     """Do for one row what the backends' SQL does."""
     row = {**row, SCHEMA: table.schema, TABLE: table.name}
-
-    def text(name: str | None) -> str | None:
-        value = value_at(row, name)
-        if isinstance(value, bytes):
-            return value.decode(errors="surrogateescape")
-        return value if value is None or isinstance(value, str) else json.dumps(value)
+    text = partial(text_at, row)
 
     def tags() -> Iterator[str | None]:
         match layout.tags:
@@ -78,9 +100,9 @@ def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalR
         key = "/".join((*escaped, key))
     if key is None and layout.optional_key:
         key = text(layout.identity)
-    headers = json.dumps({reference(name).header: text(name) for name in layout.headers})
+    headers = json.dumps({header: text(name) for header, name in layout.carried.items()})
     metadata = text(layout.metadata) if layout.metadata else headers
-    if layout.headers and layout.metadata:
+    if layout.carried and layout.metadata:
         metadata = f"{RAW_PREFIX}{headers}{metadata or ''}"
     number = text(layout.sequence_nr) or "1"
     payload = text(layout.payload)

@@ -1,5 +1,6 @@
 """The facts about a database from which a configuration is proposed."""
 
+import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -14,6 +15,7 @@ __all__ = [
     "TableFacts",
     "key_text",
     "plain_name",
+    "text_at",
     "value_at",
 ]
 
@@ -44,6 +46,7 @@ class TableFacts:
     Attributes:
         partition_key: on PostgreSQL, the columns by which it or a partition is partitioned.
         distinct: values of its status columns in more rows than the sampled ones.
+        stand_in_payload: the column to read as the payload, because no column looks like one.
     """
 
     schema: str
@@ -53,6 +56,7 @@ class TableFacts:
     rows: tuple[SampledRow, ...] = ()
     partition_key: tuple[str, ...] = ()
     distinct: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    stand_in_payload: str | None = None
 
     def __str__(self) -> str:
         return f"{self.schema}.{self.name}".removeprefix(".")
@@ -100,3 +104,13 @@ def value_at(row: SampledRow, name: str | None) -> object:
         return member_at(str(value), members) if members else value
     except (ValueError, RecursionError):
         return None
+
+
+def text_at(row: SampledRow, name: str | None) -> str | None:
+    """Return `value_at` as the backends' SQL prints it. Different bytes stay different."""
+    value = value_at(row, name)
+    if isinstance(value, bytes):
+        return value.decode(errors="surrogateescape")
+    return (
+        value if value is None or isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    )

@@ -13,6 +13,7 @@ from bridge.ops.discover.poller import missed_sent_values
 from bridge.ops.discover.proposal import Settings, propose
 from bridge.ops.discover.run import discover_config
 from bridge.ops.discover.sample import sample_record
+from tests.ops.discover.learning.fakes import BROKERS
 from tests.ops.discover.test_guesses import PLAIN, proposed, table, unsure, values
 from tests.ops.discover.test_meaning import DEBEZIUM, polled, warnings
 
@@ -145,7 +146,7 @@ def test_the_sqlite_table_of_eventsourcing_is_recognised(tmp_path):
             "INSERT INTO stored_events VALUES ('d-1', 1, 'dogs:Dog.Registered', x'7b7d')"
         )
     url = f"sqlite:///{tmp_path}/app.db"
-    found = discover_config(url, "k:9092", app="app", table=None, helm=False, environ={})
+    found = discover_config(url, BROKERS, app="app", table=None, helm=False, environ={})
     assert found.error is None
     assert "layout: eventsourcing" in found.yaml
     assert "type: dogs:Dog.Registered" in found.yaml

@@ -11,6 +11,7 @@ from bridge.config import Config
 from bridge.errors import SetupError
 from bridge.ops.discover.run import discover_config
 from tests.integration.outbox_stage import OutboxStage
+from tests.ops.discover.learning.fakes import BROKERS, serve
 from tests.services.mysql import READABLE_LOG
 
 TABLES = tomllib.loads(Path(__file__).with_name("public_tables.toml").read_text())
@@ -25,6 +26,11 @@ _MARKS = {
 }
 
 
+@pytest.fixture(autouse=True)
+def _no_topics(monkeypatch):
+    serve(monkeypatch, [])
+
+
 def create(stage, case):
     statements = re.sub("@[p12]", lambda found: f"'{_LITERALS[found[0]]}'", case["sql"])
     stage.sql(*statements.split(";"))
@@ -33,7 +39,7 @@ def create(stage, case):
 def differences(stage, case):
     """Return for each part that differs whether it is marked, and the warnings that are missing."""
     try:
-        found = discover_config(stage.url, "k:9092", app="app", table=None, helm=False, environ={})
+        found = discover_config(stage.url, BROKERS, app="app", table=None, helm=False, environ={})
     except SetupError:
         return {"table": True}, []
     assert found.error is None, found

@@ -1,0 +1,125 @@
+"""Compare a proposal with the records of the table's poller, and improve it by them."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from bridge.config.env_source import read_environment
+from bridge.errors import BridgeError, ConfigError
+from bridge.kafka.client.settings import READER_GROUP, KafkaSettings
+from bridge.kafka.factory import kafka_settings
+from bridge.ops.config_text import validated
+from bridge.ops.discover.database import DatabaseSurvey
+from bridge.ops.discover.learning.evidence import Evidence, SeenRows, TopicSearch
+from bridge.ops.discover.learning.learn import Learned, learn
+from bridge.ops.discover.learning.proof import prove
+from bridge.ops.discover.learning.sent_mark import needs_cut_over
+from bridge.ops.discover.learning.topic_survey import TopicSurvey
+from bridge.ops.discover.proposal import JOURNAL, Proposal, Settings
+from bridge.ops.text import listed
+
+__all__ = ["PollerReport", "Search", "compare_with_poller"]
+
+_SEARCH_LIMIT_S: Final = 35.0
+"""With the time for the database and for the last reads, the command ends within a minute."""
+
+_WATCH: Final = "If a poller deletes the rows that it has sent, add `--watch 60` while it runs."
+_LOGIN: Final = (
+    "For a proof, set TLS and the login in variables such as "
+    "BRIDGE_KAFKA__PROPERTIES__SECURITY_PROTOCOL."
+)
+_ACLS: Final = f"For a proof, grant Read on the topics, and Describe on the group {READER_GROUP}."
+_CUT_OVER: Final = (
+    "Run `bridge cut-over`, with the poller stopped. Only the topics show which rows it has sent; "
+    "without this step they are all sent again."
+)
+
+
+class Search(NamedTuple):
+    """Where to look for a poller's records.
+
+    Attributes:
+        environ: may hold the properties of a Kafka login.
+        topics: read these and the ones that the rows name; without any, search all topics.
+        watch_s: first collect the table's rows for so long.
+    """
+
+    environ: Mapping[str, str]
+    topics: Sequence[str] = ()
+    watch_s: float = 0
+
+
+class PollerReport(NamedTuple):
+    """The proposal after the comparison, and sentences for the operator.
+
+    Attributes:
+        account: says which topics were read.
+        proof: the result for each of the poller's topics; empty if no record has a row.
+        doubts: differences and open questions that no key of the configuration is marked for.
+    """
+
+    proposal: Proposal
+    account: Sequence[str] = ()
+    proof: Sequence[str] = ()
+    doubts: Sequence[str] = ()
+    next_steps: Sequence[str] = ()
+
+
+def compare_with_poller(
+    database: DatabaseSurvey, settings: Settings, proposal: Proposal, search: Search
+) -> PollerReport:
+    """Return the proposal unchanged, with the reason, if no record of a row can be read."""
+    layout = proposal.config.journals[JOURNAL].effective_layout
+    # An outbox may have a column like a sequence number, but a framework's journal has no poller.
+    if layout.is_event_store and proposal.keys["layout"].value != "custom":
+        return PollerReport(proposal)
+    if not (proposal.table.rows or search.watch_s):
+        return PollerReport(proposal, [f"None was read, because the table is empty. {_WATCH}"])
+    try:
+        topics = TopicSurvey(_with_login(settings, search.environ))
+        rows = SeenRows(database, proposal.table, layout)
+        rows.watch(search.watch_s)
+        payload = None if proposal.table.stand_in_payload else layout.payload
+        finder = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
+        evidence = finder.run(search.topics, searches_others=not search.topics)
+    except BridgeError as error:
+        return PollerReport(proposal, [f"None was read: {error.what}. {_remedy(error)}"])
+    account = list(evidence.account)
+    if not evidence.partitions:
+        account.append("The brokers list no topic that this client may see.")
+    elif missing := sorted(set(search.topics) - evidence.partitions.keys()):
+        account.append(f"The brokers do not list {listed(missing)}.")
+    if not evidence.pairs:
+        return PollerReport(proposal, [*account, f"No record of a row was found. {_WATCH}"])
+    return _report(settings, proposal, evidence)._replace(account=account)
+
+
+def _remedy(error: BridgeError) -> str:
+    """The error's own hint about a login would name keys of a file that does not exist yet."""
+    if error.code == "kafka-acl":
+        return _ACLS
+    if error.code in ("kafka-host", "kafka-unavailable"):
+        return "For a proof, check --bootstrap-servers and the brokers."
+    return _LOGIN
+
+
+def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> PollerReport:
+    try:
+        learned = learn(settings, guessed, evidence)
+    except ConfigError as error:
+        learned = Learned(guessed, [f"No configuration gives the poller's records: {error.what}"])
+    proposal, doubts = learned
+    proofs = prove(proposal.config, JOURNAL, evidence)
+    if differing := [proof.topic for proof in proofs if proof.difference]:
+        doubts = [f"Consumers of {listed(differing)} would get other records.", *doubts]
+    sent = proposal.columns.get("sent")
+    next_steps = [_CUT_OVER] if sent and needs_cut_over(sent) else []
+    return PollerReport(proposal, (), list(map(str, proofs)), doubts, next_steps)
+
+
+def _with_login(settings: Settings, environ: Mapping[str, str]) -> KafkaSettings:
+    """Add the variables that override the section ``kafka`` for every other command."""
+    document = settings.document({"url": settings.url, "layout": "bridge"})
+    overrides = read_environment(environ, ()).values.get("kafka")
+    if isinstance(overrides, dict):
+        document["kafka"] = overrides | document["kafka"]
+    return kafka_settings(validated(document))
