@@ -20,6 +20,7 @@ from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.check import brokers as broker_checks
 from bridge.ops.check.brokers import check_acls, check_publisher
 from bridge.ops.check.configuration import colliding_topics
+from bridge.ops.check.poller_records import check_poller_records
 from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
 from bridge.ops.check.schemas import check_registry
 from bridge.ops.check.sent_mark import check_sent_values
@@ -63,6 +64,8 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
         about, context = f"journal {name}", JournalContext(config, name, cluster)
         database = list(catch_errors(about, _check_database(context, now_ms)))
         yield from database
+        if reachable:  # also before `bridge init`, while a configuration is still being written
+            yield from check_poller_records(context)
         if reachable and not any(check.level == "error" for check in database):
             yield from catch_errors(about, _JournalTopics(context, now_ms).check())
 

@@ -1,0 +1,77 @@
+"""Compare a configuration with the records that the table's poller has sent."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+from bridge.errors import BridgeError
+from bridge.ops.check.result import CheckResult
+from bridge.ops.context import JournalContext
+from bridge.ops.discover.database import DatabaseSurvey
+from bridge.ops.discover.learning.evidence import Evidence, SeenRows, TopicSearch
+from bridge.ops.discover.learning.proof import prove
+from bridge.ops.discover.learning.topic_survey import TopicSurvey
+from bridge.ops.discover.sample import encoded_rows
+from bridge.ops.discover.tables import TableFacts
+
+__all__ = ["check_poller_records"]
+
+_SEARCH_LIMIT_S: Final = 10.0
+_HINT: Final = (
+    "if consumers depend on that, run `bridge discover`, which writes the configuration from "
+    "these records"
+)
+
+
+def check_poller_records(context: JournalContext) -> Iterator[CheckResult]:
+    """Yield a result for each topic with a poller's records, until bridge has published.
+
+    A difference is only a warning, because it may be intended.
+    """
+    evidence = None
+    with suppress(BridgeError):  # the other checks report what fails
+        if _can_be_compared(context) and not context.cursors():
+            evidence = _evidence(context)
+    about = f"journal {context.name}"
+    for proof in prove(context.config, context.name, evidence) if evidence else ():
+        if proof.difference:
+            yield CheckResult("warning", about, str(proof), _HINT)
+        else:
+            yield CheckResult("ok", about, str(proof))
+
+
+def _can_be_compared(context: JournalContext) -> bool:
+    """`bridge cut-over` compares Debezium's records, and Avro would need the schema registry."""
+    journal, records = context.journal, context.config.records_of(context.name)
+    is_one_table = not (journal.has_many_tables or journal.message_prefix)
+    is_outbox = is_one_table and not journal.effective_layout.is_event_store
+    return is_outbox and records.format in ("raw", "json")
+
+
+def _evidence(context: JournalContext) -> Evidence | None:
+    journal, layout = context.journal, context.journal.effective_layout
+    database = DatabaseSurvey(journal.connection_url)
+    table = _table(database, context)
+    if table is None or not {*layout.names} <= table.columns.keys():
+        return None
+    rows = SeenRows(database, database.sampled(table), layout)
+    rows.refresh()
+    topics = TopicSurvey(context.brokers.settings)
+    encoded = encoded_rows(context.config, context.name, table, rows.table.rows, {})
+    configured = {record.topic for row in encoded for record in row.records}
+    # Without `columns.sent`, the journal has topics of its own, as in a trial beside the poller.
+    if not encoded or not (journal.replaces_poller or configured & topics.partitions.keys()):
+        return None
+    payload = None if layout.payload == layout.identity else layout.payload
+    search = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
+    evidence = search.run(configured, searches_others=False)
+    if journal.replaces_poller and not evidence.pairs:
+        return search.run((), searches_others=True)
+    return evidence
+
+
+def _table(database: DatabaseSurvey, context: JournalContext) -> TableFacts | None:
+    journal = context.journal
+    schema = journal.schema_name or ("public" if database.dialect == "postgresql" else "")
+    found = (table for table in database.tables() if table.name == journal.table)
+    return next((table for table in found if table.schema == schema), None)
