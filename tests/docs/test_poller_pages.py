@@ -99,9 +99,17 @@ def _check_and_edit(path, printed, *, log, deletes):
     yaml = YAML(typ="safe")
     if not log:
         printed = re.sub(r"ordering: \w+", "install: outbox", printed)
-    *proposed, _partitioner, _clean_up = printed.splitlines()
+    if deletes:
+        printed = printed.replace("sent: sent_at", "sent: false")
+    *proposed, _clean_up = printed.splitlines()
     assert yaml.load(path) == yaml.load("\n".join(proposed))
-    path.write_text(printed.replace("sent: sent_at", "sent: false") if deletes else printed)
+    path.write_text(printed)
+
+
+def _proof(page, topic):
+    """Return the page's proof as a pattern for any number of records."""
+    (shown,) = code_blocks(page, "text")
+    return shown.strip().replace("200 of 200", r"(\d+) of \1").replace("orders", topic)
 
 
 def _add_an_old_row(outbox):
@@ -172,8 +180,9 @@ def _follow(page, outbox, folder, port, *, log, deletes):
     with ExitStack() as relays:
         with outbox.writing():
             with outbox.polling():
-                wait_until(length, 60, "the poller sends")
-                shell.run(discover)
+                wait_until(lambda: length() >= 40, 60, "the poller sends each key several times")
+                proof = shell.run(discover.replace(" >", " --watch 2 >") if deletes else discover)
+                assert re.search(_proof(page, outbox.topic), proof), proof
                 _check_and_edit(folder / "bridge.yaml", configuration, log=log, deletes=deletes)
             assert "are marked as sent" in shell.run(init) or deletes
             _add_an_old_row(outbox)
@@ -191,7 +200,7 @@ def _follow(page, outbox, folder, port, *, log, deletes):
 @pytest.mark.parametrize("page", [_POSTGRESQL, _MYSQL], ids=["postgresql", "mysql"])
 def test_no_block_escapes_these_tests(page):
     languages = re.findall(r"(?m)^ *```(\w+)", page)
-    take_over = ["sql", "ini", "sql", "sh", "yaml", "sh", "sh", "sh", "sh"]
+    take_over = ["sql", "ini", "sql", "sh", "text", "yaml", "sh", "sh", "sh", "sh"]
     assert languages == [*take_over, "sh", "sh", "sql", "sql", "sh"]
 
 
