@@ -82,7 +82,8 @@ def test_null_is_written_or_left_out():
     ],
 )
 def test_a_projection_gets_the_stored_payload(members, payload):
-    [record] = _encoded(_config({"value": members}), payload, type="Paid").records
+    columns = {"type": "Paid"} if "type" in members.values() else {}
+    [record] = _encoded(_config({"value": members}), payload, **columns).records
     assert isinstance(json.loads(record.value), dict)
     event = _event(record)
     assert (event.payload, event.content_type, event.metadata) == (payload, "application/json", {})
