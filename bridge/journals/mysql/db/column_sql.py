@@ -1,7 +1,7 @@
 """The columns of a journal as SQL expressions, for the trigger and for reading the table itself."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn
@@ -17,6 +17,7 @@ __all__ = [
     "RowExpressions",
     "fragment",
     "literal",
+    "placed_in_utc",
     "stand_in",
     "stored_id",
     "tagged_event",
@@ -58,6 +59,16 @@ def tagged_event(row: str, names: Iterable[str]) -> str:
     return fragment("tagged_event", text=f"CONCAT_WS('/', {parts})")
 
 
+def placed_in_utc(layout: Layout, columns: Mapping[str, MysqlColumn]) -> list[str]:
+    """Return the placed columns that need an offset, or they would be read in the layout's zone.
+
+    A TIMESTAMP is printed in UTC, and looks like a DATETIME.
+    """
+    if layout.timezone is None:
+        return []
+    return [name for name in layout.placed if columns.get(name, _ANY_TEXT).kind == "timestamp"]
+
+
 def _digest(value: str) -> str:
     return f"SHA2({value}, 256)"
 
@@ -73,6 +84,7 @@ class RowExpressions:
         copied: rows go to the outbox, so an id over `MAX_ID_CHARACTERS` gets a stand-in.
         known: SQL to use for some of the layout's paths, instead of following them.
         payload_digest: SQL for the payload's SHA-256 in hex, if the row lacks the payload.
+        in_utc: the result of `placed_in_utc`, if `columns` do not show the table's own types.
     """
 
     def __init__(
@@ -84,7 +96,9 @@ class RowExpressions:
         copied: bool = True,
         known: Mapping[str, str] | None = None,
         payload_digest: str | None = None,
+        in_utc: Collection[str] = (),
     ) -> None:
+        self._in_utc = in_utc or placed_in_utc(layout, columns)
         self._known = known or {}
         self._payload_digest = payload_digest
         self._layout = layout
@@ -296,11 +310,18 @@ class RowExpressions:
         return found
 
     def _carried(self, header: str, name: str) -> str:
-        """A placed TIMESTAMP is printed in UTC, so it must not be read in the layout's zone."""
-        has_other_zone = self._layout.timezone and self._kind(name) == "timestamp"
-        if has_other_zone and header == placed_name(name):
+        return self._placed(name) if header == placed_name(name) else self._header(name)
+
+    def _placed(self, name: str) -> str:
+        """Print a column as the log has it: a number has no display width, and JSON is a string."""
+        kind, column = self._kind(name), self.column(name)
+        if name in self._in_utc:
             return f"CONCAT({self.text(name)}, '+00:00')"
-        return self._header(name)
+        if kind in ("bit", "decimal"):
+            return fragment("text_of_integer", column=column)
+        if kind == "double":
+            return fragment("text_of_double", column=column)
+        return fragment("plain_string", text=self._header(name))
 
     def _header(self, name: str) -> str:
         if self._kind(name) not in {*BINARY_TYPES, "bit"}:

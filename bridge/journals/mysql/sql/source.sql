@@ -8,6 +8,14 @@ CONVERT({column} USING utf8mb4)
 -- The addition removes the padding of ZEROFILL.
 CONVERT({column} + 0 USING utf8mb4)
 
+-- name: text_of_double
+-- This addition also removes the fixed digits of DOUBLE(8, 2).
+CONVERT({column} + 0e0 USING utf8mb4)
+
+-- name: plain_string
+-- MariaDB's JSON_OBJECT would embed a JSON column, and the relay would print its numbers again.
+CONCAT({text})
+
 -- name: text_of_timestamp
 CONVERT(TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({column}) SECOND USING utf8mb4)
 

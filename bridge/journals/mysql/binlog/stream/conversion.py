@@ -22,7 +22,7 @@ from bridge.journals.mysql.binlog.events.rows import RowValues
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.values import Value, Withheld
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns
-from bridge.journals.mysql.db.column_sql import RowExpressions
+from bridge.journals.mysql.db.column_sql import RowExpressions, placed_in_utc
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.session import MysqlSession, TooDeepError
 from bridge.journals.mysql.db.statements import load
@@ -69,8 +69,7 @@ class RowEvaluator:
         self._session = session
         self._table = table
         found, layout = columns(session, table.table), table.layout
-        # With a zone, only the server marks the placed columns that are in UTC.
-        self._places_local_times = bool(layout.placed and layout.timezone)
+        self._in_utc = placed_in_utc(layout, found)
         if (time := found.get(layout.timestamp or "")) and time.kind == "timestamp":
             layout = replace(layout, timezone=None)  # the log has it in UTC
         self._layout = layout
@@ -112,7 +111,7 @@ class RowEvaluator:
     ) -> list[JournalRow] | None:
         if self._as_keys:  # only the server computes their digests
             return None
-        if self._places_local_times:
+        if self._in_utc:  # only the server adds their offset
             return None
         rows, committed_ms, places = zip(*alike, strict=True)
         by_column = zip(*[row.values for row in rows], strict=True)
@@ -198,6 +197,7 @@ class RowEvaluator:
                 payload_digest=f"CONVERT(raw.{quoted(self._payload)} USING utf8mb4)"
                 if is_copied
                 else None,
+                in_utc=self._in_utc,
             )
 
         row = expressions()
