@@ -1,6 +1,7 @@
 """``bridge cut-over``."""
 
 import json
+import sys
 from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
@@ -19,6 +20,7 @@ from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
 
 if TYPE_CHECKING:
+    from bridge.ops.cut_over.poller.report import PollerReport
     from bridge.ops.cut_over.report import CutOverReport
     from bridge.ops.reanchor.report import IfUnknown
 
@@ -47,12 +49,12 @@ _RESULTS: Final = {
     "--accept-differences",
     is_flag=True,
     help="Continue although values or headers differ from the connector's, or a topic has no "
-    "record to compare.",
+    "record to compare. For a poller: take records that equal no row for another service's.",
 )
 @click.option(
     "--if-unknown",
     type=click.Choice(["skip", "publish"]),
-    help="Decide about events that the connector may have published, or whose order is unknown.",
+    help="Decide about events that may have been published, or whose order is unknown.",
 )
 @click.option(
     "--quiet-period",
@@ -60,7 +62,7 @@ _RESULTS: Final = {
     type=click.FloatRange(0, 3_600),
     default=5.0,
     metavar="S",
-    help="Seconds for which the connector must have written nothing. Default: 5.",
+    help="Seconds for which the connector or poller must have written nothing. Default: 5.",
 )
 @json_option
 @pass_state
@@ -76,21 +78,25 @@ def cut_over(
     accept_differences: bool,
     as_json: bool,
 ) -> None:
-    """Take the topics over from a Debezium outbox connector.
+    """Take the topics over from a Debezium outbox connector or a poller.
 
     Run `bridge init` while the connector runs, stop the connector, run this command, and start the
     relays. It matches records and events by the header id, checks that the relay would publish the
     same records, and publishes the events that the connector has not. Writers can keep running. If
     it is interrupted, run it again.
+
+    For a poller that keeps its last id or time, set `columns.sent: false`. Records and rows are
+    then matched by their content, and --dry-run lists the rows that the poller has skipped.
     """
     from bridge.ops.cut_over.command import CutOverCommand, is_cut_over
     from bridge.ops.text import printable
 
-    if not (dry_run or yes):
-        if as_json:
-            raise click.UsageError("--json does not prompt: add --yes or --dry-run")
-        require_terminal("--yes or --dry-run")
+    if as_json and not (dry_run or yes):
+        raise click.UsageError("--json does not prompt: add --yes or --dry-run")
     name = state.journal(journal)
+    may_be_poller = state.config.journals[name].replaces_poller_without_mark
+    if not (dry_run or yes or may_be_poller):
+        require_terminal("--yes or --dry-run")
     if is_cut_over(state.config, name):
         _print_result(name, "already_done", None, as_json=as_json)
         return
@@ -111,7 +117,10 @@ def cut_over(
             if dry_run or not yes:
                 command.check()
             if not dry_run:
-                confirm("Is the connector stopped for good? Continue?", yes=yes)
+                # A relay would publish all of a poller's rows unasked, so a script needs no --yes.
+                is_scripted = command.producer == "poller" and not sys.stdin.isatty()
+                question = f"Is the {command.producer} stopped for good? Continue?"
+                confirm(question, yes=yes or is_scripted)
                 command.run()
         except OperatorError:
             if as_json:
@@ -121,7 +130,7 @@ def cut_over(
 
 
 def _print_result(
-    journal: str, result: str, report: "CutOverReport | None", *, as_json: bool
+    journal: str, result: str, report: "CutOverReport | PollerReport | None", *, as_json: bool
 ) -> None:
     if as_json:
         shown = {"journal": journal, "result": result, **(report.as_dict() if report else {})}

@@ -187,6 +187,11 @@ class JournalKeys(Section):
         return self.columns is not None and self.columns.sent is not None
 
     @property
+    def replaces_poller_without_mark(self) -> bool:
+        """Whether that poller deletes the rows that it has sent, or keeps its last id or time."""
+        return self.columns is not None and self.columns.sent is False
+
+    @property
     def has_many_tables(self) -> bool:
         """Whether `table` and `schema_name` are patterns, in which ``*`` matches anything."""
         return self.numbers_events and "*" in f"{self.schema_name}{self.table}"

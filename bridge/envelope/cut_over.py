@@ -14,6 +14,7 @@ from bridge.errors import OperatorError
 
 __all__ = [
     "ID_HEADER",
+    "POLLER_NOTE",
     "ConnectorEvent",
     "CutOver",
     "TopicEnd",
@@ -24,6 +25,9 @@ __all__ = [
 
 ID_HEADER = "id"
 """The header in which Debezium's outbox event router puts the event id."""
+
+POLLER_NOTE = "cut-over/poller"
+"""Exists if the cut-over was from a poller. It then stands where the other notes say connector."""
 
 _NOTE = "cut-over"
 _SUMMARY = AvroObject("cut-over", "cut-over.avsc")

@@ -1,6 +1,6 @@
 """The checks before a relay continues a poller's topics: no event twice, and no key moved."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import closing
 from itertools import filterfalse
 from typing import Final
@@ -62,6 +62,12 @@ class TakeOver:
             self._require_placement(topic, records)
             with closing(open_outbox_table(self._config, self._name)) as table:
                 self._warn_of_other_producer(topic, records, _note_in(table))
+
+    def require_same_routes(self, topics: Collection[str]) -> None:
+        """Like `require_same_partitions`, but the poller may have run since `bridge init`."""
+        self._require_same_names(topics)
+        for topic in self._brokers.topics.facts(topics).values():
+            self._require_placement(topic, self._keys_and_headers(topic))
 
     def running_poller(self, topics: Iterable[TopicFacts]) -> str | None:
         """Describe a sign that the poller has run beside the relays, which write these topics."""

@@ -69,7 +69,10 @@ def id_column(context: JournalContext) -> str:
     records = context.config.records_of(context.name)
     if records.format == "debezium":
         return records.debezium.id_column
-    return reference(context.journal.effective_layout.event_id or ID_HEADER).header
+    layout = context.journal.effective_layout
+    # A cut-over from a poller notes the sent rows by whichever column identifies them.
+    column = layout.identity if context.journal.replaces_poller_without_mark else layout.event_id
+    return reference(column or ID_HEADER).header
 
 
 def id_header(context: JournalContext) -> str:

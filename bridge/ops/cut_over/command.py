@@ -1,12 +1,14 @@
-"""Execute a cut-over, once the connector has stopped."""
+"""Execute a cut-over, once the connector or the poller has stopped."""
 
 import time
+from collections.abc import Collection
 from contextlib import closing
 from dataclasses import replace
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import CutOver
+from bridge.envelope.cut_over import POLLER_NOTE, CutOver
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import SetupError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -14,13 +16,16 @@ from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.topics import TopicRecord, read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
+from bridge.ops.cut_over.poller.detection import is_from_poller
+from bridge.ops.cut_over.poller.plan import PollerPlan
+from bridge.ops.cut_over.poller.rows import named_topics
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
 from bridge.ops.reanchor.topic_state import tag_topics
 
 __all__ = ["CutOverCommand", "is_cut_over"]
 
-_STOP_IT = "stop the connector, so that it does not restart, and run `bridge cut-over` again"
+_STOP_IT = "stop the {}, so that it does not restart, and run `bridge cut-over` again"
 
 
 def is_cut_over(config: Config, journal: str) -> bool:
@@ -37,7 +42,7 @@ def is_cut_over(config: Config, journal: str) -> bool:
 
 
 class CutOverCommand(CursorReset):
-    """Publishes the events that the connector has not, and creates the cursors.
+    """Publishes the events that the connector or the poller has not, and creates the cursors.
 
     Args:
         past_init, if_unknown, accept_differences: see `Choices`.
@@ -45,6 +50,7 @@ class CutOverCommand(CursorReset):
 
     Attributes:
         report: the counts of events.
+        producer: ``connector`` or ``poller``.
 
     Raises:
         SetupError: the journal is not read in a way that allows a cut-over.
@@ -74,19 +80,16 @@ class CutOverCommand(CursorReset):
                 f"nothing that you need, delete the topics {config.app}--{journal}--*",
             )
         choices = Choices(past_init, if_unknown, backfill, accept_differences)
-        with closing(self._context.open_health()) as health:
-            active_slots = health.other_log_readers()
-        start = self._start.cursor
-        self._plan = CutOverPlan(self._context, start, ledger, choices)
+        self._plan = self._make_plan(ledger, choices)
         self._quiet_until = time.monotonic() + quiet_period_s
         self.report = self._plan.report
-        self.report.active_slots = active_slots
+        self.producer = "poller" if isinstance(self._plan, PollerPlan) else "connector"
 
     def check(self) -> None:
         """Raise `OperatorError` if records differ, the connector writes, or events may be lost."""
         self._plan.require_same_records()
         time.sleep(max(0.0, self._quiet_until - time.monotonic()))
-        self._require_stopped("the connector is still running", self._start.cursor)
+        self._require_stopped("is still running", self._start.cursor)
         self._plan.require_safe()
 
     def run(self) -> None:
@@ -97,25 +100,48 @@ class CutOverCommand(CursorReset):
             BridgeError: a step failed; running the command again resumes there.
         """
         self.check()
-        self._begin(self._plan.cut_over.notes())
+        origin = {POLLER_NOTE: b"true"} if isinstance(self._plan, PollerPlan) else {}
+        self._begin(origin | self._plan.cut_over.notes())
         # That has fenced any other copy of this command, whose records the plan would lack.
-        spans = _spans_after(self._context, self._plan.cut_over)
+        spans = self._later_spans()
         later = read_records(self._context.brokers.settings, spans, source=self._context.source)
         if not all(record.is_foreign for record in later):
-            raise refusal(self._context.name, "its topics were written to meanwhile", _STOP_IT)
+            hint = _STOP_IT.format(self.producer)
+            raise refusal(self._context.name, "its topics were written to meanwhile", hint)
         self._publish(self._plan.row_filter)
-        self._require_stopped("the connector ran during the cut-over, so events may be duplicated")
+        self._require_stopped("ran during the cut-over, so events may be duplicated")
         self._finish(replace(self._plan.cut_over, finished=True).notes())
 
     def close(self) -> None:
         """Delete the temporary index."""
         self._plan.close()
 
+    def _make_plan(self, ledger: ParkedLedger, choices: Choices) -> CutOverPlan | PollerPlan:
+        context, start = self._context, self._start.cursor
+        if context.journal.replaces_poller_without_mark:
+            named = named_topics(context, start)
+            if is_from_poller(context, ledger.notes, named):
+                return PollerPlan(context, start, ledger, choices, named)
+        with closing(context.open_health()) as health:
+            active_slots = health.other_log_readers()
+        plan = CutOverPlan(context, start, ledger, choices)
+        plan.report.active_slots = active_slots
+        return plan
+
+    def _later_spans(self) -> OffsetRanges:
+        named = self._plan.row_topics if isinstance(self._plan, PollerPlan) else None
+        return _spans_after(self._context, self._plan.cut_over, named)
+
     def _require_stopped(self, why: str, start: Cursor | None = None) -> None:
-        journal, cut_over = self._context.name, self._plan.cut_over
-        if record := _connector_record(self._context, cut_over, start):
-            where = f"{record.topic}[{record.partition}]@{record.offset}"
-            raise refusal(journal, f"{why}: it has just written {where}", _STOP_IT)
+        if isinstance(self._plan, PollerPlan):
+            at = self._plan.poller_record(self._later_spans())
+        else:
+            record = _connector_record(self._context, self._plan.cut_over, start)
+            at = record[:3] if record else None
+        if at is not None:
+            topic, partition, offset = at
+            what = f"the {self.producer} {why}: it has just written {topic}[{partition}]@{offset}"
+            raise refusal(self._context.name, what, _STOP_IT.format(self.producer))
 
 
 def _connector_record(
@@ -129,12 +155,14 @@ def _connector_record(
     return None
 
 
-def _spans_after(context: JournalContext, cut_over: CutOver) -> OffsetRanges:
-    """Return the offsets above those of a cut-over."""
+def _spans_after(
+    context: JournalContext, cut_over: CutOver, named: Collection[str] | None = None
+) -> OffsetRanges:
+    """Return the offsets above those of a cut-over; see `journal_topics` for `named`."""
     names = context.names
     return {
         at: (max(begin, cut_over.end(*at)), end)
-        for at, (begin, end) in tag_topics(context)[1].items()
+        for at, (begin, end) in tag_topics(context, named)[1].items()
         if names.routes_to(at[0])
     }
 

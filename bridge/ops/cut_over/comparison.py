@@ -13,7 +13,7 @@ from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.formats.transforms import TRACE_HEADERS
 from bridge.envelope.headers import Header
-from bridge.envelope.records import TopicFacts
+from bridge.envelope.records import OutboundRecord, TopicFacts
 from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.ops.context import JournalContext
@@ -124,15 +124,20 @@ class RelayRecords:
         Raises:
             BridgeError: the schema registry fails.
         """
+        record = self.record(row, topic)
+        if isinstance(record, str):
+            return record
+        names = _unpacked(theirs.names)
+        headers = (one for one in record.headers if one[0] in names or one[0] in self._placed)
+        return ComparedRecord(record.partition, record.key, record.value, _sorted(headers))
+
+    def record(self, row: JournalRow, topic: str) -> OutboundRecord | str:
+        """Like `content`, but return the whole record."""
         facts = self._topics[topic]  # another topic of the row may not exist yet
         topics = {name: self._topics.get(name, facts) for name in self._encoder.topics_of([row])}
         [encoded] = self._encoder.encode([row], topics, 0)
         record = next((one for one in encoded.records if one.topic == topic), None)
-        if record is None:
-            return encoded.problem or "it has no record for this topic"
-        names = _unpacked(theirs.names)
-        headers = (one for one in record.headers if one[0] in names or one[0] in self._placed)
-        return ComparedRecord(record.partition, record.key, record.value, _sorted(headers))
+        return record or encoded.problem or "it has no record for this topic"
 
 
 def _sorted(headers: Iterable[Header]) -> list[tuple[str, bytes | None]]:

@@ -17,8 +17,10 @@ from bridge.core.model.rows import (
 )
 from bridge.envelope.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.client.offsets import PartitionId
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.logs import get_logger
 from bridge.ops.audit.event_facts import event_id_facts
 from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
@@ -37,7 +39,7 @@ from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
 from bridge.relay.backfill_order import doubtful_backfill_keys
 
-__all__ = ["Choices", "CutOverPlan", "refusal"]
+__all__ = ["Choices", "CutOverPlan", "refusal", "topic_ends"]
 
 _REINSTALL = "run `bridge uninstall --drop-events` and `bridge init` while the connector runs"
 _IMPORT = "`bridge import debezium` prints the connector's settings"
@@ -72,6 +74,14 @@ _UNDECIDED = {
 def refusal(journal: str, why: str, hint: str) -> OperatorError:
     """Return the error for a cut-over that could lose, duplicate or reorder events."""
     return OperatorError(f"journal {journal}: {why}", hint, code="cut-over-refused")
+
+
+def topic_ends(topics: Mapping[str, TopicFacts], spans: OffsetRanges) -> dict[str, TopicEnd]:
+    """Return the offsets at which the former producer's records end."""
+    return {
+        name: TopicEnd(facts.topic_id, tuple(spans[name, p][1] for p in range(facts.partitions)))
+        for name, facts in topics.items()
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +160,8 @@ class CutOverPlan:
             used = {topic for (topic, _), (_, end) in routed.items() if end}
             self.report.comparison.require(used & self._pending_topics)
             self._own.skip(event[:3] for event in index.left_to_connector())
-            self.cut_over = CutOver(self._ends(), tuple(encode_events(index.left_to_connector())))
+            parts = tuple(encode_events(index.left_to_connector()))
+            self.cut_over = CutOver(topic_ends(self._topics, self._spans), parts)
             on_failure.pop_all()
         self.row_filter = MissingRecordFilter(self._own, names, ledger, by_number=True)
 
@@ -205,12 +216,6 @@ class CutOverPlan:
     def close(self) -> None:
         """Delete the temporary index."""
         self._own.close()
-
-    def _ends(self) -> Mapping[str, TopicEnd]:
-        return {
-            name: TopicEnd(f.topic_id, tuple(self._spans[name, p][1] for p in range(f.partitions)))
-            for name, f in self._topics.items()
-        }
 
     def _add_events(self, index: ConnectorIndex, proof: Proof, start: Cursor) -> None:
         placement, column = proof.placement, id_column(self._context)

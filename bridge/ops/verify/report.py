@@ -39,7 +39,7 @@ class FindingKind(Enum):
         False,
         "no record, and may or may not be superseded",
     )
-    BEFORE_CUT_OVER = ("before_cut_over", False, "left to Debezium by `bridge cut-over`")
+    BEFORE_CUT_OVER = ("before_cut_over", False, "left to the former producer by `bridge cut-over`")
     FOREIGN = ("foreign", False, "records of an earlier publisher, or of other services")
 
     def __init__(self, key: str, is_difference: bool, meaning: str) -> None:
