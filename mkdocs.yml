@@ -63,6 +63,7 @@ nav:
   - Replace a poller:
       - how-to/poller-postgresql.md
       - how-to/poller-mysql.md
+      - how-to/poller-last-id.md
   - Concepts:
       - guarantees.md
       - Garantien (deutsch): guarantees.de.md
