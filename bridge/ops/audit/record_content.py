@@ -11,13 +11,18 @@ from bridge.config.shape import shape_of
 from bridge.envelope.formats.exact_json import JsonNumber, parse_verbatim
 from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME, ShapePart
 
-__all__ = ["RecordContent", "canonical_json"]
+__all__ = ["RecordContent", "canonical_json", "is_trace_header"]
 
 _MADE_UP: Final = "made up"
 _NOT_JSON: Final = (ValueError, ArithmeticError, RecursionError)
 _TRAILING_ZEROS: Final = re.compile(r"\.0*$|(\.[0-9]*[1-9])0+$")
 _MAX_EXPONENT: Final = 400
 """A little above that of a double. A larger one would print a very long number."""
+
+_TRACE_HEADERS: Final = re.compile(
+    "(?i)traceparent|tracestate|baggage|b3|x-b3-.*|x-datadog-.*|dd-pathway-ctx.*|uber-trace-id"
+    "|sentry-trace|elasticapmtraceparent|newrelic|sw8.*"
+)
 
 
 class RecordContent:
@@ -48,6 +53,11 @@ class RecordContent:
     def header(self, name: str, value: bytes | None) -> bytes | None:
         """Return a header's canonical form."""
         return _MADE_UP.encode() if value and name in self._made_up_headers else value
+
+
+def is_trace_header(name: str) -> bool:
+    """Return whether a producer's tracing adds this header for its span, which no row has."""
+    return bool(_TRACE_HEADERS.fullmatch(name))
 
 
 def canonical_json(document: Any) -> str:

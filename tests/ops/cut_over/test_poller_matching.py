@@ -84,6 +84,7 @@ def test_the_spelling_of_json_does_not_count():
         ([], True),
         ([("tenant", b"x")], True),
         ([("traceparent", b"00-1")], True),
+        ([("x-datadog-trace-id", b"7"), ("empty", b"")], True),
         ([("tenant", b"y")], False),
         ([("other", b"x")], False),
     ],

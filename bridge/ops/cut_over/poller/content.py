@@ -4,9 +4,8 @@ import json
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from bridge.envelope.formats.transforms import TRACE_HEADERS
 from bridge.envelope.headers import Header
-from bridge.ops.audit.record_content import RecordContent
+from bridge.ops.audit.record_content import RecordContent, is_trace_header
 from bridge.ops.cut_over.comparison import digest
 
 __all__ = ["ContentDigests"]
@@ -31,11 +30,11 @@ class ContentDigests(NamedTuple):
         value: bytes | None,
         headers: Iterable[Header],
     ) -> "ContentDigests":
-        """Leave out the trace headers, in which a poller's client puts its own spans."""
+        """Leave out empty headers and those of tracing, as the proof of `bridge discover` does."""
         digests = {}
         for name, text in headers:
             data = text.encode() if isinstance(text, str) else text
-            if data is not None and name not in TRACE_HEADERS:
+            if data and not is_trace_header(name):
                 digests[name] = digest(canonical.header(name, data))
         return cls(digest(key) if key else None, digest(canonical.value(value)), digests)
 

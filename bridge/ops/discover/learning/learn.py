@@ -6,11 +6,12 @@ from typing import Any, Final, NamedTuple
 
 from bridge.config.shape import PartKeys, layout_violations, name_violations
 from bridge.layouts import Layout, reference
+from bridge.ops.audit.record_content import is_trace_header
 from bridge.ops.discover.guessing import Guess, Guesses, bookkeeping_columns
 from bridge.ops.discover.learning.content import ContentLearner
 from bridge.ops.discover.learning.documents import parsed
 from bridge.ops.discover.learning.evidence import Evidence
-from bridge.ops.discover.learning.proof import differing_headers, is_trace_header
+from bridge.ops.discover.learning.proof import differing_headers
 from bridge.ops.discover.learning.routing import key_columns, partitioner_guess, topic_rule
 from bridge.ops.discover.learning.sent_mark import needs_cut_over, sent_mark
 from bridge.ops.discover.learning.sources import can_be_named, proved

@@ -1,8 +1,7 @@
 """Encode rows as the relay would, and compare them with the records that a poller made of them."""
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from bridge.config import Config
 from bridge.core.relay.batching import EncodedRow
@@ -10,20 +9,14 @@ from bridge.envelope.formats.exact_json import json_text
 from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import shortened
 from bridge.kafka.consume.ranges import LogRecord
-from bridge.ops.audit.record_content import RecordContent, canonical_json
+from bridge.ops.audit.record_content import RecordContent, canonical_json, is_trace_header
 from bridge.ops.discover.learning.documents import parsed
 from bridge.ops.discover.learning.evidence import Evidence
 from bridge.ops.discover.learning.pairing import Pair
 from bridge.ops.discover.sample import encoded_rows
 from bridge.redact import redact
 
-__all__ = ["TopicProof", "differing_headers", "is_trace_header", "prove"]
-
-_TRACE_HEADERS: Final = re.compile(
-    "(?i)traceparent|tracestate|baggage|b3|x-b3-.*|x-datadog-.*|dd-pathway-ctx.*|uber-trace-id"
-    "|sentry-trace|elasticapmtraceparent|newrelic|sw8.*"
-)
-"""An instrumented producer adds these for its own span, which no row has."""
+__all__ = ["TopicProof", "differing_headers", "prove"]
 
 
 class TopicProof(NamedTuple):
@@ -77,11 +70,6 @@ def differing_headers(config: Config, journal: str, evidence: Evidence) -> list[
         own = _headers(encoded.records[0]) if encoded.records else {}
         names |= dict.fromkeys(_other_headers(pair.record, own, content))
     return list(names)
-
-
-def is_trace_header(name: str) -> bool:
-    """Return whether a producer's instrumentation adds this header."""
-    return bool(_TRACE_HEADERS.fullmatch(name))
 
 
 def _encoded(
