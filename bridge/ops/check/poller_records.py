@@ -1,15 +1,18 @@
 """Compare a configuration with the records that the table's poller has sent."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from bridge.config.journal import Journal
 from bridge.errors import BridgeError
 from bridge.ops.check.result import CheckResult
 from bridge.ops.context import JournalContext
 from bridge.ops.discover.database import DatabaseSurvey
 from bridge.ops.discover.learning.evidence import Evidence, SeenRows, TopicSearch
 from bridge.ops.discover.learning.proof import prove
+from bridge.ops.discover.learning.sources import MAJORITY
 from bridge.ops.discover.learning.topic_survey import TopicSurvey
 from bridge.ops.discover.sample import encoded_rows
 from bridge.ops.discover.tables import TableFacts
@@ -20,6 +23,10 @@ _SEARCH_LIMIT_S: Final = 10.0
 _HINT: Final = (
     "if consumers depend on that, run `bridge discover`, which writes the configuration from "
     "these records"
+)
+_REPEAT_HINT: Final = (
+    "if the poller keeps a last id or time, set `columns.sent: false`, and run `bridge cut-over` "
+    "before the first relay; otherwise name its mark in `columns.sent`"
 )
 
 
@@ -32,12 +39,31 @@ def check_poller_records(context: JournalContext) -> Iterator[CheckResult]:
     with suppress(BridgeError):  # the other checks report what fails
         if _can_be_compared(context) and not context.cursors():
             evidence = _evidence(context)
+    if evidence is None:
+        return
     about = f"journal {context.name}"
-    for proof in prove(context.config, context.name, evidence) if evidence else ():
+    for proof in prove(context.config, context.name, evidence):
         if proof.difference:
             yield CheckResult("warning", about, str(proof), _HINT)
         else:
             yield CheckResult("ok", about, str(proof))
+    if repeated := _repeated_rows(context.journal, evidence):
+        what = f"the relay would publish at least {repeated} rows again that the poller has sent"
+        yield CheckResult("warning", about, what, _REPEAT_HINT)
+
+
+def _repeated_rows(journal: Journal, evidence: Evidence) -> int:
+    """Count the rows with a record that are neither marked nor deleted; 0 if they are only a few.
+
+    A running poller always has some rows that it has sent and not yet marked.
+    """
+    rows = {pair.row_number: pair.row for pair in evidence.pairs}
+    mark = journal.effective_layout.sent
+    kept = [row for number, row in rows.items() if number not in evidence.deleted]
+    if mark is not None:
+        kept = [row for row in kept if not re.match(mark.pattern, str(row.get(mark.column)))]
+    has_backfill = journal.start != "now"
+    return len(kept) if has_backfill and len(kept) > MAJORITY * len(rows) else 0
 
 
 def _can_be_compared(context: JournalContext) -> bool:

@@ -1,6 +1,7 @@
 """`discover` and `check` beside a running poller, on real servers."""
 
 import json
+import re
 import socket
 import uuid
 
@@ -67,7 +68,8 @@ class EnvelopeOutbox(OutboxStage):
 
     def comparisons(self):
         checks = self.bridge.end_of_call("check", "--connect", "--json").json["checks"]
-        return [(one["level"], one["what"]) for one in checks if "reproduced" in one["what"]]
+        found = [one for one in checks if re.search("reproduced|poller has sent", one["what"])]
+        return [(one["level"], one["what"]) for one in found]
 
 
 def discover(stage, *options, servers=None):
@@ -96,6 +98,10 @@ def test_the_unedited_file_continues_a_pollers_topic(request, product, tmp_path,
     [(level, what)] = stage.comparisons()
     assert level == "warning"
     assert 'the member meta.source is "shop", and bridge would send "store"' in what
+
+    stage.bridge.config.write_text(found.out.replace("sent: published", "sent: false"))
+    again = "the relay would publish at least 30 rows again that the poller has sent"
+    assert stage.comparisons() == [("ok", proof), ("warning", again)]
 
     stage.bridge.config.write_text(found.out)
     stage.bridge.call("init")
