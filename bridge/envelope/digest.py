@@ -1,7 +1,7 @@
 """Content digests, which distinguish two events with the same id and sequence number."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from struct import Struct
 from zlib import crc32
@@ -9,10 +9,11 @@ from zlib import crc32
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.headers import DEFAULT_EVENT_TYPE, DIGEST_HEADER, Header
 
-__all__ = ["digest_header", "row_digests", "stored_digests"]
+__all__ = ["digest_header", "digest_texts", "row_digests", "stored_digests"]
 
 _DIGEST = re.compile(rb"[0-9a-f]{24}")
 _DIGESTS = Struct(">qI")
+_START = Struct(">q").unpack_from
 
 
 def stored_digests(value: bytes | None, headers: Mapping[str, bytes | None]) -> tuple[int, int]:
@@ -29,8 +30,7 @@ def stored_digests(value: bytes | None, headers: Mapping[str, bytes | None]) -> 
 
 def row_digests(row: JournalRow) -> tuple[int, int]:
     """Return the `stored_digests` that a row's records have."""
-    event_type = (row.event_type or DEFAULT_EVENT_TYPE).encode("utf-8", "surrogatepass")
-    return _payload_digest(row.payload), crc32(event_type)
+    return _payload_digest(row.payload), _type_digest(row.event_type)
 
 
 def digest_header(stored: JournalRow, value: bytes | None) -> Header:
@@ -39,5 +39,20 @@ def digest_header(stored: JournalRow, value: bytes | None) -> Header:
     return DIGEST_HEADER, _DIGESTS.pack(payload ^ crc32(value or b""), event_type).hex()
 
 
+def digest_texts(
+    payloads: Sequence[bytes], event_types: Sequence[str | None], values: Sequence[bytes]
+) -> list[str]:
+    """Return the value of `digest_header` for each row of a block."""
+    type_digests = {name: _type_digest(name) for name in set(event_types)}
+    return [
+        _DIGESTS.pack(_START(sha256(payload).digest())[0] ^ crc32(value), type_digests[name]).hex()
+        for payload, name, value in zip(payloads, event_types, values, strict=True)
+    ]
+
+
+def _type_digest(event_type: str | None) -> int:
+    return crc32((event_type or DEFAULT_EVENT_TYPE).encode("utf-8", "surrogatepass"))
+
+
 def _payload_digest(payload: bytes | None) -> int:
-    return 0 if payload is None else int.from_bytes(sha256(payload).digest()[:8], signed=True)
+    return 0 if payload is None else int(_START(sha256(payload).digest())[0])

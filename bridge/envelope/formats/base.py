@@ -1,10 +1,11 @@
 """The interface of a record format."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from bridge.core.model.rows import JournalRow
+from bridge.envelope.header_columns import HeaderColumn
 from bridge.envelope.headers import OWN_HEADERS, Header, encode_nul_values
 from bridge.envelope.outbound import OutboundRecord
 
@@ -15,6 +16,7 @@ __all__ = [
     "RowTransform",
     "UnencodableError",
     "Written",
+    "WrittenBlock",
     "last_raw_headers",
 ]
 
@@ -44,6 +46,13 @@ class Payload(NamedTuple):
     content_type: str | None
 
 
+class WrittenBlock(NamedTuple):
+    """What `RecordFormat.write` returns for each of some rows, by column."""
+
+    values: Sequence[bytes]
+    headers: list[HeaderColumn]
+
+
 class RecordFormat(ABC):
     """Turns the raw record of a row into the record that is published.
 
@@ -67,6 +76,10 @@ class RecordFormat(ABC):
             UnencodableError: the event is to be parked.
             BridgeError: the schema registry failed.
         """
+
+    def write_block(self, rows: Sequence[JournalRow]) -> WrittenBlock | None:  # noqa: ARG002
+        """Do the same for rows with payloads, faster; None leaves them to `write`."""
+        return None
 
     def rewrite(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:
         """Return a copy of a row's raw record in this format. Raises as `write` does."""

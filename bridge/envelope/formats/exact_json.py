@@ -2,12 +2,24 @@
 
 import base64
 import json
+from collections.abc import Sequence
+from contextlib import suppress
 from decimal import Decimal
+from itertools import repeat
+from operator import itemgetter
 from typing import Any, NoReturn
 
 from bridge.errors import shortened
 
-__all__ = ["JsonNumber", "is_json", "json_text", "parse_json", "parse_verbatim", "write_json"]
+__all__ = [
+    "JsonNumber",
+    "are_json",
+    "is_json",
+    "json_text",
+    "parse_json",
+    "parse_verbatim",
+    "write_json",
+]
 
 
 class JsonNumber(str):
@@ -56,6 +68,18 @@ def is_json(data: bytes) -> bool:
     except (ValueError, RecursionError):
         return False
     return True
+
+
+def are_json(documents: Sequence[bytes]) -> bool:
+    """Return whether `is_json` holds for all; faster if none has white space around it."""
+    scan: Any = _SYNTAX.scan_once  # type: ignore[attr-defined]
+    with suppress(ValueError, RecursionError):
+        texts = list(map(bytes.decode, documents))
+        # Where no value starts, StopIteration ends this list early.
+        ends = list(map(itemgetter(1), map(scan, texts, repeat(0))))
+        if ends == list(map(len, texts)):
+            return True
+    return all(map(is_json, documents))
 
 
 def parse_json(data: bytes) -> Any:

@@ -3,13 +3,20 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import repeat
-from typing import Any
+from typing import Any, NamedTuple
 
 from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.core.model.rows import JournalRow, new_row
-from bridge.envelope.digest import digest_header
+from bridge.envelope.digest import digest_header, digest_texts
 from bridge.envelope.formats.base import RecordFormat, RowTransform, UnencodableError
-from bridge.envelope.headers import FORMAT_HEADER, HeaderFactory, ReservedHeaderError
+from bridge.envelope.header_columns import HeaderColumn, framed_by_record, headers_by_record
+from bridge.envelope.headers import (
+    DIGEST_HEADER,
+    FORMAT_HEADER,
+    Header,
+    HeaderFactory,
+    ReservedHeaderError,
+)
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.record_bytes import framed_headers
@@ -28,6 +35,14 @@ class BlockError(Exception):
     def __init__(self, index: int, error: UnencodableError) -> None:
         super().__init__(index, error)
         self.index, self.error = index, error
+
+
+class _Block(NamedTuple):
+    """For each row: its value, its last headers, and those as `framed_headers` returns them."""
+
+    values: Sequence[bytes]
+    last_headers: Sequence[Sequence[Header]]
+    framed: list[bytes]
 
 
 class Formatter:
@@ -99,12 +114,12 @@ class Formatter:
             return None
         ids, numbers, _, tags, times, event_types, _, _, places = columns
         try:
-            if (written := self._written(rows, raw)) is None:
-                return None
-            values, last_headers = zip(*written, strict=True)
-            framed = list(map(framed_headers, last_headers))
+            written = self._by_column(rows, columns) or self._by_row(rows, raw)
         except _OTHER_ERRORS:
             return None
+        if written is None:
+            return None
+        values, last_headers, framed = written
         formatted = (ids, numbers, values, tags, times, event_types, repeat(None), last_headers)
         return replace(
             raw,
@@ -113,8 +128,21 @@ class Formatter:
             framed_metadata=framed,
         )
 
-    def _written(self, rows: Sequence[JournalRow], raw: LazyRecords) -> list[Any] | None:
-        """Return each row's value and last headers; None unless its topics share a value."""
+    def _by_column(self, rows: Sequence[JournalRow], columns: Sequence[Any]) -> _Block | None:
+        """Return None unless the format writes these rows at once."""
+        # A digest is that of the stored row, which a transform has replaced.
+        if self._transforms or (written := self._format.write_block(rows)) is None:
+            return None
+        _, _, payloads, _, _, event_types, *_ = columns
+        headers = [
+            *written.headers,
+            HeaderColumn(FORMAT_HEADER, [self._format.name] * len(rows)),
+            HeaderColumn(DIGEST_HEADER, digest_texts(payloads, event_types, written.values)),
+        ]
+        return _Block(written.values, headers_by_record(headers), framed_by_record(headers))
+
+    def _by_row(self, rows: Sequence[JournalRow], raw: LazyRecords) -> _Block | None:
+        """Return None unless the topics of each row share a value."""
         write, varies, found = self._format.write, self._format.varies_by_topic, list[Any]()
         try:
             for stored, row, targets in zip(raw.rows, rows, raw.targets, strict=True):
@@ -131,4 +159,5 @@ class Formatter:
                 found.append(written)
         except UnencodableError as e:
             raise BlockError(len(found), e) from e
-        return found
+        values, last_headers = zip(*found, strict=True)
+        return _Block(values, last_headers, list(map(framed_headers, last_headers)))

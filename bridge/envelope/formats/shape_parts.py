@@ -1,8 +1,10 @@
 """One header or one member of a shaped record: where it comes from, and how it is written."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from json.encoder import encode_basestring
 from typing import Any, Final, Literal, NamedTuple
 from uuid import NAMESPACE_URL, UUID, uuid5
@@ -19,6 +21,7 @@ __all__ = [
     "PartWriter",
     "Scalar",
     "ShapePart",
+    "SourceBlock",
     "SourceValues",
 ]
 
@@ -93,6 +96,23 @@ class SourceValues:
         return self._documents[name]
 
 
+class SourceBlock:
+    """The same for a block of rows."""
+
+    def __init__(self, rows: Sequence[JournalRow]) -> None:
+        self.rows = rows
+        self.metadata = [dict(row.metadata) for row in rows]
+
+    def texts(self, name: str) -> list[Any]:
+        """Return each row's metadata of this name, or None."""
+        return [columns.get(name) for columns in self.metadata]
+
+    @cached_property
+    def by_row(self) -> list[SourceValues]:
+        """For the parts that are written row by row."""
+        return list(map(SourceValues, self.rows))
+
+
 class PartWriter:
     """Writes one part for each row.
 
@@ -106,6 +126,8 @@ class PartWriter:
         self._label = label
         self._id_prefix = id_prefix
         self._read = self._reader()
+        is_time_string = isinstance(part.form, TimeForm) and not part.form.is_number
+        self._is_string = is_time_string or part.form in (None, "text", "uuid")
 
     def as_header(self, values: SourceValues) -> str | None:
         """Return the part's text; None if it has no value. Raises `UnencodableError`."""
@@ -126,8 +148,37 @@ class PartWriter:
             text = self._converted(found)
         except (ValueError, OverflowError):
             raise self._misfit() from None
-        is_string = not form.is_number if isinstance(form, TimeForm) else form in ("text", "uuid")
-        return encode_basestring(text) if is_string else text
+        return encode_basestring(text) if self._is_string else text
+
+    def as_headers(self, block: SourceBlock) -> Sequence[str | None]:
+        """Return `as_header` for each row."""
+        if self._part.source is None:
+            return [self.as_header(SourceValues(block.rows[0]))] * len(block.rows)
+        return self._column_texts(block) or list(map(self.as_header, block.by_row))
+
+    def as_members(self, block: SourceBlock) -> Sequence[str | None]:
+        """Return `as_member` for each row."""
+        if self._part.source is None:
+            return [self.as_member(SourceValues(block.rows[0]))] * len(block.rows)
+        if (texts := self._column_texts(block)) is None:
+            return list(map(self.as_member, block.by_row))
+        return list(map(encode_basestring, texts)) if self._is_string else texts
+
+    def _column_texts(self, block: SourceBlock) -> list[str] | None:
+        """Convert a whole column at once; None for another source, a NULL or a misfit."""
+        part, form = self._part, self._part.form
+        name, members = part.location or Location(None)
+        if name is None or members or part.source == EVENT_ID:
+            return None
+        texts = block.texts(name)
+        if not all(texts) and None in texts:  # `all` is faster
+            return None
+        if form in (None, "text") or (form == "number" and all(map(_NUMBER.fullmatch, texts))):
+            return texts
+        if isinstance(form, TimeForm):
+            with suppress(ValueError, OverflowError):
+                return form.rewrite_all(texts)
+        return None
 
     def _reader(self) -> Callable[[SourceValues], Any]:
         """Return a function that finds the part's text, or its parsed JSON at a path."""

@@ -5,11 +5,12 @@ is, so that a projection gets the stored payload back without knowing the shape.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import repeat
 from json.encoder import encode_basestring
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.formats.base import (
@@ -17,11 +18,13 @@ from bridge.envelope.formats.base import (
     RecordFormat,
     UnencodableError,
     Written,
+    WrittenBlock,
     last_raw_headers,
 )
-from bridge.envelope.formats.exact_json import is_json, json_text
+from bridge.envelope.formats.exact_json import are_json, is_json, json_text
 from bridge.envelope.formats.placed_headers import HeaderPlacement
-from bridge.envelope.formats.shape_parts import PartWriter, ShapePart, SourceValues
+from bridge.envelope.formats.shape_parts import PartWriter, ShapePart, SourceBlock, SourceValues
+from bridge.envelope.header_columns import HeaderColumn
 from bridge.envelope.headers import CONTENT_TYPE_HEADER, WRAPPING_HEADER, Header, encode_nul_values
 from bridge.envelope.outbound import OutboundRecord
 
@@ -42,6 +45,8 @@ _PAYLOAD_MARK: Final = "\0"
 
 _JSON: Final = "application/json"
 _BLANK: Final = " \t\r\n"
+_MAX_HEADER_COLUMNS: Final = 32
+"""If the metadata of a block's rows has more distinct names, most columns would be empty."""
 
 
 @dataclass(frozen=True)
@@ -81,7 +86,30 @@ class ShapedFormat(RecordFormat):
         self.keeps_envelope = self._placement.keeps_own
 
     def write(self, row: JournalRow, topic: str) -> Written:  # noqa: ARG002
-        return self._written(row, last_raw_headers(row))
+        value, headers = self._written(row, last_raw_headers(row))
+        return value, encode_nul_values(headers)
+
+    def write_block(self, rows: Sequence[JournalRow]) -> WrittenBlock | None:
+        if self._placement.moves_headers or {row.content_type for row in rows} != {_JSON}:
+            return None
+        block = SourceBlock(rows)
+        names = self._placement.other_names(sorted(set().union(*block.metadata)))
+        if len(names) > _MAX_HEADER_COLUMNS:
+            return None
+        try:
+            placed = [HeaderColumn(name, one.as_headers(block)) for name, one in self._headers]
+            payloads: list[Any] = [row.payload for row in rows]
+            values, wrappings = self._value.write_block(block) if self._value else (payloads, [])
+        except UnencodableError:
+            return None  # `write` finds the row
+        if any("\0" in "".join(filter(None, column.texts)) for column in placed):
+            return None  # `write` protects it from librdkafka
+        headers = [HeaderColumn(CONTENT_TYPE_HEADER, [_JSON] * len(rows))]
+        headers += [HeaderColumn(name, block.texts(name)) for name in names]
+        headers += placed
+        if any(wrappings):
+            headers.append(HeaderColumn(WRAPPING_HEADER, wrappings))
+        return WrittenBlock(values, headers)
 
     def rewrite(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:
         value, headers = self._written(row, record.headers)
@@ -140,6 +168,8 @@ class _ValueWriter:
         self._payload_at = with_payload[0] if with_payload else None
         self._embedding = embeddings[with_payload[0]] if with_payload else None
         self._members = list(self._members_below(()))
+        omits = any(part.omit_null for part in shape.members.values())
+        self._has_fixed_members = self._embedding == "json" and not omits
 
     def write(self, values: SourceValues) -> tuple[bytes, str | None]:
         """Return the value, and the value of ``bridge_wrapping`` if the value has the payload."""
@@ -149,6 +179,34 @@ class _ValueWriter:
         before, payload, after = map(_encoded, text.split(_PAYLOAD_MARK))
         wrapping = f"{self._embedding},{len(before)},{len(before) + len(payload)}"
         return before + payload + after, wrapping
+
+    def write_block(self, block: SourceBlock) -> tuple[Sequence[bytes], Sequence[str | None]]:
+        """Return the results of `write` by column."""
+        payloads: list[Any] = [row.payload for row in block.rows]
+        if not (self._has_fixed_members and are_json(payloads)):
+            values, wrappings = zip(*map(self.write, block.by_row), strict=True)
+            return values, wrappings
+        pieces = list(self._pieces(self._members, block))
+        at = pieces.index(None)
+        before, after = _joined(pieces[:at]), _joined(pieces[at + 1 :])
+        ranges = zip(map(len, before), map(len, payloads), strict=True)
+        return (
+            list(map(b"".join, zip(before, payloads, after, strict=True))),
+            [f"json,{start},{start + size}" for start, size in ranges],
+        )
+
+    def _pieces(self, members: list[_Member], block: SourceBlock) -> Iterator[Iterable[str] | None]:
+        """Yield the columns of text which, joined, give each row's object; None for the payload."""
+        count = len(block.rows)
+        for index, member in enumerate(members):
+            yield repeat(("," if index else "{") + member.prefix, count)
+            if member.writer is not None:
+                yield [text or "null" for text in member.writer.as_members(block)]
+            elif member.members is not None:
+                yield from self._pieces(member.members, block)
+            else:
+                yield None
+        yield repeat("}", count)
 
     def _members_below(self, parent: MemberPath) -> Iterator[_Member]:
         parts, depth = self._shape.members, len(parent)
@@ -232,6 +290,12 @@ def _marked(payload: str) -> str:
 def _encoded(text: str) -> bytes:
     # A lone surrogate can only be inside a string, where its escape is valid JSON.
     return text.encode("utf-8", "backslashreplace")
+
+
+def _joined(pieces: Sequence[Any]) -> list[bytes]:
+    """Join columns of text, and encode each row's as `_encoded` does."""
+    texts = map("".join, zip(*pieces, strict=True))
+    return list(map(str.encode, texts, repeat("utf-8"), repeat("backslashreplace")))
 
 
 def decode_shaped(value: bytes, headers: Mapping[str, str]) -> Payload:

@@ -1,6 +1,7 @@
 """Read a time from a column's text, and write it in one of the forms that pollers use."""
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
@@ -55,11 +56,30 @@ class TimeForm:
         if self.style in _UNIT_NS and self.style != "epoch_s":
             return str(time_ns // _UNIT_NS[self.style])
         seconds, fraction_ns = divmod(time_ns, _SECOND_NS)
-        fraction = _fraction(fraction_ns, self.digits)
+        fraction = _fraction(f"{fraction_ns:09}", self.digits)
         if self.style == "epoch_s":
             return f"{seconds}{fraction}"
+        return fraction.join(self._around_fraction(seconds))
+
+    def rewrite_all(self, texts: Iterable[str]) -> list[str]:
+        """Return `write` of `read_time_ns` for each text, and raise as they do."""
+        whole_seconds: dict[tuple[str, str], tuple[str, str]] = {}
+        digits, is_number, found = self.digits, self.is_number, []
+        for text in texts:
+            if is_number or not (calendar := _CALENDAR_TEXT.fullmatch(text)):
+                found.append(self.write(read_time_ns(text, self.local_zone)))
+                continue
+            # Neighbouring rows share the second, and no zone changes the fraction.
+            clock, fraction, offset = calendar.groups("")
+            if (second := whole_seconds.get((clock, offset))) is None:
+                seconds = _seconds(clock + offset, self.local_zone)
+                second = whole_seconds[clock, offset] = self._around_fraction(seconds)
+            found.append(second[0] + _fraction(fraction.ljust(9, "0"), digits) + second[1])
+        return found
+
+    def _around_fraction(self, seconds: int) -> tuple[str, str]:
         clock, offset = _calendar_text(seconds, self.style, self.zone)
-        return f"{clock}{fraction}{offset if self.suffix is None else self.suffix}"
+        return clock, offset if self.suffix is None else self.suffix
 
 
 def read_time_ns(text: str, local_zone: tzinfo | None) -> int:
@@ -97,9 +117,8 @@ def _calendar_text(seconds: int, style: TimeStyle, zone: tzinfo | None) -> tuple
     return text[:19], text[19:]
 
 
-def _fraction(fraction_ns: int, digits: Digits) -> str:
-    """Return the fraction with its point. Further digits are cut off, as clocks do."""
-    text = f"{fraction_ns:09}"
+def _fraction(text: str, digits: Digits) -> str:
+    """Return a fraction of nine digits with its point. Digits are cut off, as clocks do."""
     if isinstance(digits, int):
         text = text[:digits]
     elif digits == "shortest":
