@@ -5,6 +5,7 @@ Conversion never raises: a value that no event can hold gives an `UnreadableRow`
 
 import json
 import re
+import sys
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from decimal import Decimal
@@ -301,10 +302,15 @@ def _json_object(text: str) -> dict[str, Any]:
     return found or {}
 
 
+def _shared(name: str) -> str:
+    """Let queued rows share the names of placed columns, which are few. Parsing copies them."""
+    return sys.intern(name) if name.startswith(PLACED_PREFIX) else name
+
+
 def _as_headers(metadata: dict[str, Any]) -> _Metadata:
     """Encode values that are not strings as JSON; leave out null, and empty headers."""
     return tuple(
-        (name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+        (_shared(name), value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
         for name, value in sorted(metadata.items())
         if value is not None and (value != "" or name.startswith(PLACED_PREFIX))
     )
