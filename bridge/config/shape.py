@@ -97,7 +97,7 @@ class PartKeys(Section):
         match self.form:
             case None:
                 return "iso" if self.source == EVENT_TIME else None
-            case "text" | "number" | "boolean" | "json" | "uuid":
+            case "text" | "number" | "boolean" | "json" | "uuid" | "base64":
                 return None
             case style:
                 return style
@@ -130,7 +130,7 @@ class PartKeys(Section):
             return ShapePart(None, constant=self._constant_text, form="json" if as_json else None)
         location = _location(self.source, layout)
         form: Scalar | TimeForm | None = self.time_form(layout.timezone)
-        if self.form in ("text", "number", "boolean", "json", "uuid"):
+        if self.form in ("text", "number", "boolean", "json", "uuid", "base64"):
             form = self.form
         elif form is None and is_member and location == Location(None):
             form = "json"
@@ -193,6 +193,8 @@ def layout_violations(value: Parts, headers: Parts, layout: Layout) -> Iterator[
         for name, keys in parts.items():
             if layout.is_own and placed_columns([keys], layout):
                 yield (key, name), "layout bridge has no such column: only payload can be placed"
+            if keys.form == "base64" and keys.source != layout.payload:
+                yield (key, name), f"as base64 needs `from: {layout.payload}`, the whole payload"
     for name, keys in value.items():
         is_payload = keys.source == layout.payload and keys.form in (None, "json")
         if _path(name)[-1] == MERGED and not is_payload:

@@ -1,6 +1,7 @@
 """One header or one member of a shaped record: where it comes from, and how it is written."""
 
 import re
+from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -23,16 +24,18 @@ __all__ = [
     "ShapePart",
     "SourceBlock",
     "SourceValues",
+    "base64_text",
 ]
 
 EVENT_ID: Final = "$id"
 EVENT_TIME: Final = "$time"
 """With `EVENT_ID`, the sources that stand in for a value which a poller made up when it sent."""
 
-Scalar = Literal["text", "number", "boolean", "json", "uuid"]
+Scalar = Literal["text", "number", "boolean", "json", "uuid", "base64"]
 
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 _BOOLEANS: Final = {"true": "true", "1": "true", "false": "false", "0": "false"}
+_STRING_FORMS: Final = (None, "text", "uuid", "base64")
 _MS_NS: Final = 1_000_000
 
 
@@ -127,7 +130,7 @@ class PartWriter:
         self._id_prefix = id_prefix
         self._read = self._reader()
         is_time_string = isinstance(part.form, TimeForm) and not part.form.is_number
-        self._is_string = is_time_string or part.form in (None, "text", "uuid")
+        self._is_string = is_time_string or part.form in _STRING_FORMS
 
     def as_header(self, values: SourceValues) -> str | None:
         """Return the part's text; None if it has no value. Raises `UnencodableError`."""
@@ -189,6 +192,8 @@ class PartWriter:
             return lambda values: values.row.timestamp_ms
         if part.location is None:
             return lambda _: part.constant
+        if part.form == "base64":
+            return lambda values: base64_text(values.row.payload)
         name, members = part.location
         if not members:
             return lambda values: values.text(name)
@@ -220,7 +225,7 @@ class PartWriter:
             return text
         if form == "json" and is_json(text.encode()):
             return text
-        if form in (None, "text", "uuid"):
+        if form in _STRING_FORMS:
             return text
         raise ValueError(form)
 
@@ -238,6 +243,11 @@ _EXPECTED: Final[Mapping[Scalar | None, str]] = {
     "boolean": "true, false, 1 or 0",
     "json": "JSON",
 }
+
+
+def base64_text(data: bytes | None) -> str | None:
+    """Return bytes as Jackson, Go and .NET write them in JSON."""
+    return None if data is None else b64encode(data).decode()
 
 
 def _member_at(document: Any, members: tuple[str, ...]) -> Any:

@@ -5,6 +5,7 @@ is, so that a projection gets the stored payload back without knowing the shape.
 """
 
 import json
+from base64 import b64decode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -23,7 +24,13 @@ from bridge.envelope.formats.base import (
 )
 from bridge.envelope.formats.exact_json import are_json, is_json, json_text
 from bridge.envelope.formats.placed_headers import HeaderPlacement
-from bridge.envelope.formats.shape_parts import PartWriter, ShapePart, SourceBlock, SourceValues
+from bridge.envelope.formats.shape_parts import (
+    PartWriter,
+    ShapePart,
+    SourceBlock,
+    SourceValues,
+    base64_text,
+)
 from bridge.envelope.header_columns import HeaderColumn
 from bridge.envelope.headers import CONTENT_TYPE_HEADER, WRAPPING_HEADER, Header, encode_nul_values
 from bridge.envelope.outbound import OutboundRecord
@@ -37,8 +44,8 @@ MERGED: Final = "*"
 MemberPath = tuple[str, ...]
 """The names that lead from the value to a member."""
 
-_Embedding = Literal["json", "string", "members"]
-"""The value holds the payload's JSON, the payload as a string, or the text between its braces."""
+_Embedding = Literal["json", "string", "base64", "members"]
+"""The value holds the payload as JSON, in a string, or as the text between its braces."""
 
 _PAYLOAD_MARK: Final = "\0"
 """Encloses the payload while the value is put together. JSON has this character only escaped."""
@@ -241,6 +248,8 @@ class _ValueWriter:
         payload = values.row.payload or b""
         if self._embedding == "json" and is_json(payload):
             return payload.decode()
+        if self._embedding == "base64":
+            return f'"{base64_text(payload)}"'
         if self._embedding == "string":
             with suppress(UnicodeDecodeError):
                 return encode_basestring(payload.decode())
@@ -280,6 +289,8 @@ def _embedding(path: MemberPath, part: ShapePart) -> _Embedding | None:
         return "members"
     if part.form == "text":
         return "string"
+    if part.form == "base64":
+        return "base64"
     return "json" if part.form == "json" else None
 
 
@@ -308,4 +319,6 @@ def decode_shaped(value: bytes, headers: Mapping[str, str]) -> Payload:
         data = b"{" + data + b"}"
     elif embedding == "string":
         data = str(json.loads(data)).encode()
+    elif embedding == "base64":
+        data = b64decode(data[1:-1], validate=True)
     return Payload(data, (own_type[0] or None) if own_type else _JSON)

@@ -77,6 +77,7 @@ def test_null_is_written_or_left_out():
         ({"é": {"constant": "é"}, "data": "body"}, _NUMBERS),
         ({"data": "body", "type": "type"}, b" [1, 2.50] "),
         ({'a."b"': {"from": "body", "as": "text"}}, 'no "JSON" é'.encode()),
+        ({"data": {"from": "body", "as": "base64"}}, b"\0\xff\xfe"),
         ({"type": "type", "*": "body"}, _NUMBERS),
         ({'data."*"': "body", 'data."type"': "type"}, b"{}"),
     ],
