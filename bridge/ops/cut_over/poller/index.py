@@ -12,9 +12,9 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.verdict import (
-    Evidence,
     KeyHistory,
     PolledRow,
+    RowEvidence,
     Stray,
     TruncatedPartition,
 )
@@ -149,7 +149,7 @@ class PollerIndex(TempDatabase):
 
     def evidence(
         self, truncated: Mapping[PartitionId, int | None], compacted: Collection[str]
-    ) -> Iterator[tuple[PolledRow, Evidence]]:
+    ) -> Iterator[tuple[PolledRow, RowEvidence]]:
         """Yield each row with what the records show about it.
 
         Args:
@@ -169,7 +169,7 @@ class PollerIndex(TempDatabase):
         for *fields, content, record, sent_ms in self._select("SELECT * FROM rows ORDER BY rowid"):
             row = _row_of(fields)
             if record is not None:
-                yield row, Evidence(has_record=True, sent_ms=sent_ms)
+                yield row, RowEvidence(has_record=True, sent_ms=sent_ms)
                 continue
             possible = [
                 state
@@ -179,7 +179,9 @@ class PollerIndex(TempDatabase):
             strays = [Stray(*one) for one in self._rows(_STRAYS, (row.topic, row.key))]
             history = self._history(row) if row.topic in compacted else None
             is_repeated = content is not None
-            found = Evidence(False, sent_ms, is_repeated, last_position, possible, strays, history)
+            found = RowEvidence(
+                False, sent_ms, is_repeated, last_position, possible, strays, history
+            )
             yield row, found
 
     def counts(self) -> dict[str, TopicCounts]:

@@ -12,9 +12,9 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
 
 __all__ = [
-    "Evidence",
     "KeyHistory",
     "PolledRow",
+    "RowEvidence",
     "RowVerdict",
     "Stray",
     "TruncatedPartition",
@@ -118,7 +118,7 @@ class KeyHistory(NamedTuple):
     hidden_until: int | None = None
 
 
-class Evidence(NamedTuple):
+class RowEvidence(NamedTuple):
     """Everything that the topics show about a row.
 
     Attributes:
@@ -139,7 +139,7 @@ class Evidence(NamedTuple):
     history: KeyHistory | None = None
 
 
-def verdict_of(row: PolledRow, evidence: Evidence) -> RowVerdict:
+def verdict_of(row: PolledRow, evidence: RowEvidence) -> RowVerdict:
     """Return whether the poller has sent a row, has skipped it, or has not reached it."""
     if row.is_resumed:
         return RowVerdict.DUPLICATED if evidence.has_record else RowVerdict.RESUMED
