@@ -8,7 +8,13 @@ from bridge.layouts import Layout
 from bridge.ops.discover.guessing import Guess, Guesses, names_tenant, numbered_by, topic_columns
 from bridge.ops.discover.tables import TableFacts, plain_name
 
-__all__ = ["key_guesses", "shared_key_guesses", "tag_guesses", "trace_guesses"]
+__all__ = [
+    "key_guesses",
+    "renamed_trace_headers",
+    "shared_key_guesses",
+    "tag_guesses",
+    "trace_guesses",
+]
 
 _NO_TAGS: Final = "[]"
 
@@ -113,10 +119,17 @@ def trace_guesses(mapping: Guesses, layout: Layout, table: TableFacts) -> Guesse
     """Publish the columns that hold a W3C trace context or Debezium's span context."""
     unread = [name for name in table.columns if name not in layout.names]
     found: Guesses = {}
-    if traces := [name for name in unread if plain_name(name) in TRACE_HEADERS]:
+    if traces := [name for name in unread if name in TRACE_HEADERS]:
         before = mapping.get("headers", Guess(list(layout.headers)))
         headers = [before.value] if isinstance(before.value, str) else before.value
         found["headers"] = before._replace(value=[*headers, *traces])
     if spans := [name for name in unread if plain_name(name) == DEBEZIUM_TRACE_COLUMN]:
         found["trace_context"] = Guess(spans[0], "by its name")
     return found
+
+
+def renamed_trace_headers(layout: Layout, table: TableFacts) -> Guesses:
+    """Return `records.headers` for a column like ``trace_parent``: tracers need the W3C name."""
+    unread = (name for name in table.columns if name not in layout.names)
+    traces = (name for name in unread if plain_name(name) in TRACE_HEADERS)
+    return {plain_name(name): Guess(name, "by its name") for name in traces}

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from bridge.errors import SetupError
 from bridge.ops.config_text import app_name, validated
+from bridge.ops.discover.adjustments import renamed_trace_headers
 from bridge.ops.discover.database import DatabaseSurvey
 from bridge.ops.discover.differences import differences, zone_problems
 from bridge.ops.discover.guessing import Guess, likelihood, mappings
@@ -121,6 +122,8 @@ def _guessed(
     for found, zone in zone_problems(journal, "", int(time.time() * 1000)):
         columns = proposal.columns | {"timezone": Guess(zone, found.what, unsure=True)}
         proposal = revised(settings, replace(proposal, columns=columns))
+    if headers := renamed_trace_headers(journal.effective_layout, proposal.table):
+        proposal = revised(settings, replace(proposal, records={"headers": headers}))
     return proposal
 
 

@@ -23,6 +23,7 @@ from bridge.ops.text import listed
 __all__ = ["Learned", "learn"]
 
 _TAG_KEYS: Final = ("tags", "tags_column", "tags_format", "tags_path")
+_HEADER_KEYS: Final = ("event_type", "headers", "metadata", "content_type")
 _DEFAULT_FORMS: Final = {"iso": {"digits": 3, "zone": "Z"}, "sql": {"digits": 0, "zone": "none"}}
 
 
@@ -61,6 +62,7 @@ class _Learner:
         self._learn_partitioner()
         self._learn_metadata()
         self._learn_headers()
+        self._unmark_own_headers()
         self._doubts += self._unseen()
         return Learned(self._proposal, self._doubts)
 
@@ -76,7 +78,8 @@ class _Learner:
 
     def _set_records(self, section: str, guesses: Guesses) -> None:
         short = {name: one._replace(value=_short(one.value)) for name, one in guesses.items()}
-        self._revise(records={**self._proposal.records, section: short})
+        records = self._proposal.records
+        self._revise(records={**records, section: records.get(section, {}) | short})
 
     def _learn_sent_mark(self) -> None:
         """A table with a poller is an outbox, whose events the relay numbers itself."""
@@ -95,19 +98,21 @@ class _Learner:
             self._set_columns({"payload": whole, **self._content_type(whole.value)})
             return
         members = content.members()
-        self._set_records("value", members)
         if names := listed(content.unexplained):
             self._doubts.append(f"No column, path or constant gives the value's {names}.")
         payload = self._layout.payload
-        if any(guess.value.get("from") == payload for guess in members.values()):
-            self._set_columns({"payload": proved(payload, len(self._evidence.pairs))})
+        sources = [guess.value.get("from", "") for guess in members.values()]
+        if payload in sources:
+            guess = proved(payload, len(self._evidence.pairs))
         elif members and self._evidence.table.stand_in_payload:
-            self._set_columns({"payload": Guess(payload, "no record has it, but bridge needs one")})
+            guess = Guess(payload, "no record has it, but bridge needs one")
         else:
-            reason = (
-                "the poller's values do not hold it unchanged, so they may differ from bridge's"
-            )
-            self._set_columns({"payload": Guess(payload, reason, unsure=True)})
+            guess = Guess(payload, "the poller's values do not hold it unchanged", unsure=True)
+            # An envelope without any of it would publish events without their content.
+            if not any(source.startswith(f'{payload}."') for source in sources):
+                members = {}
+        self._set_columns({"payload": guess})
+        self._set_records("value", members)
 
     def _content_type(self, payload: str) -> Guesses:
         """Replace the guesses about another payload. A consumer gets the type only as a header."""
@@ -164,10 +169,13 @@ class _Learner:
         content = ContentLearner(self._evidence, self._layout)
         headers: Guesses = {}
         traces: list[str] = []
+        layout = self._layout
+        stored_traces = {*self._proposal.records.get("headers", ()), *layout.carried}
         for name in differing_headers(self._proposal.config, JOURNAL, self._evidence):
             guess = content.header(name)
             if is_trace_header(name) and not (guess and guess.proved):
-                traces.append(name)
+                # The poller puts in its own span, and bridge sends the stored one.
+                traces += [] if name in stored_traces else [name]
             elif guess and self._may_place(name, guess):
                 headers[name] = guess
             else:
@@ -183,6 +191,13 @@ class _Learner:
         """Some names are reserved, such as that of the header with the row's id."""
         parts = {name: PartKeys.model_validate(guess.value)}
         return not [*name_violations({}, parts), *layout_violations({}, parts, self._layout)]
+
+    def _unmark_own_headers(self) -> None:
+        """These keys only add headers, which the poller's consumers do not read."""
+        columns = self._proposal.columns
+        keys = [key for key in _HEADER_KEYS if key in columns and columns[key].unsure]
+        reason = "it only fills a header that bridge adds"
+        self._set_columns({key: Guess(columns[key].value, reason) for key in keys})
 
     def _unseen(self) -> Iterator[str]:
         evidence, layout = self._evidence, self._layout

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
+from bridge.envelope.formats.shape_parts import base64_text
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.ops.discover.guessing import bookkeeping_columns
 from bridge.ops.discover.learning.documents import as_text, members_of, parsed, plain
@@ -49,7 +50,7 @@ class Pair(NamedTuple):
 class _RowFacts(NamedTuple):
     everything: set[_Fact]
     payload: set[_Fact]
-    unique_ids: set[_Fact]
+    identifying: set[_Fact]
 
 
 class RowIndex:
@@ -82,14 +83,18 @@ class RowIndex:
 
     def _facts_of(self, row: SampledRow) -> _RowFacts:
         everything: set[_Fact] = set()
-        unique_ids: set[_Fact] = set()
+        identifying: set[_Fact] = set()
         for name in self._columns:
             facts = set(_named_facts(parsed(row[name])))
             everything |= facts | _without_names(facts)
             if {name} in self._table.unique:
-                unique_ids |= {fact for fact in facts if len(fact[1]) >= _LONG}
+                identifying |= {fact for fact in facts if len(fact[1]) >= _LONG}
+        if isinstance(data := row.get(self._payload or ""), bytes):  # JSON has bytes in Base64
+            encoded = ("", base64_text(data) or "")
+            everything.add(encoded)
+            identifying |= {encoded} if len(encoded[1]) >= _LONG else set()
         document = parsed(text_at(row, self._payload))
-        return _RowFacts(everything, set(_named_facts(document)), unique_ids)
+        return _RowFacts(everything, set(_named_facts(document)), identifying)
 
     def _best_match(self, record: LogRecord) -> tuple[int, Pair] | None:
         """Return the number of shared facts with the pair; None if no row fits, or two do."""
@@ -115,7 +120,7 @@ class RowIndex:
     def _is_match(self, row: _RowFacts, in_value: set[_Fact], shared: set[_Fact]) -> bool:
         has_payload = bool(row.payload) and row.payload <= shared
         has_value = bool(in_value) and in_value <= shared
-        if has_payload or has_value or row.unique_ids & shared:
+        if has_payload or has_value or row.identifying & shared:
             return True
         return self._payload is None and len(shared) >= _MIN_COLUMNS
 

@@ -38,7 +38,7 @@ def topic_rule(evidence: Evidence, layout: Layout) -> TopicRule | None:
         if template and (template == "{tag}" or not is_one_topic or names_topic(source)):
             return _by_template(evidence, source, template)
     if is_one_topic and not any(map(names_topic, maps)):
-        return _one_topic(evidence, layout)
+        return _one_topic(evidence, layout, maps)
     if not maps:
         return None
     # The coarsest column covers the most rows that have no record yet.
@@ -86,13 +86,16 @@ def _by_template(evidence: Evidence, source: str, template: str) -> TopicRule:
     return TopicRule({"tags_column": proved(source, records)}, {"name": name})
 
 
-def _one_topic(evidence: Evidence, layout: Layout) -> TopicRule:
+def _one_topic(
+    evidence: Evidence, layout: Layout, maps: Mapping[str, Mapping[str, str]]
+) -> TopicRule:
     [topic], records = evidence.record_counts, len(evidence.pairs)
-    tags = proved(topic, records)
-    if unseen := evidence.unseen_values(layout.tag_column) or evidence.unseen_values(
-        layout.event_type
-    ):
-        tags = Guess(topic, f"no record shows the topic of {listed(unseen)}", unsure=True)
+    unseen = evidence.unseen_values(layout.tag_column) or evidence.unseen_values(layout.event_type)
+    doubts = [f"no record shows the topic of {listed(unseen)}"] if unseen else []
+    for source, topic_by_value in maps.items():
+        if template := _template(topic_by_value):
+            doubts.append(f'or `tags_column: {source}` with `name: "{template}"` in topics')
+    tags = Guess(topic, "; ".join(doubts), unsure=True) if doubts else proved(topic, records)
     topics = {"name": Guess("{tag}")}
     if escape_tag(topic) != topic:
         topics["map"] = Guess({topic: topic})

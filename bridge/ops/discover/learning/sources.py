@@ -152,6 +152,8 @@ class SourceFinder:
         for source in self.equal_sources(pair_number, value):
             yield {"from": source}
             yield from ({"from": source, "as": cast} for cast in _CASTS)
+        if type(value) is str:
+            yield {"from": self._layout.payload, "as": "base64"}
         for source, own in self._sources(pair_number).items() if forms else ():
             if time_ns(own) is not None:
                 yield from ({"from": source, **form} for form in forms)

@@ -1,6 +1,7 @@
 """Compare a proposal with the records of the table's poller, and improve it by them."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from bridge.config.env_source import read_environment
@@ -9,20 +10,23 @@ from bridge.kafka.client.settings import READER_GROUP, KafkaSettings
 from bridge.kafka.factory import kafka_settings
 from bridge.ops.config_text import validated
 from bridge.ops.discover.database import DatabaseSurvey
+from bridge.ops.discover.guessing import Guess
 from bridge.ops.discover.learning.evidence import Evidence, SeenRows, TopicSearch
 from bridge.ops.discover.learning.learn import Learned, learn
 from bridge.ops.discover.learning.proof import prove
 from bridge.ops.discover.learning.sent_mark import needs_cut_over
 from bridge.ops.discover.learning.topic_survey import TopicSurvey
+from bridge.ops.discover.poller import named_marks, sent_rows
 from bridge.ops.discover.proposal import JOURNAL, Proposal, Settings
 from bridge.ops.text import listed
 
-__all__ = ["PollerReport", "Search", "compare_with_poller"]
+__all__ = ["PollerComparison", "Search", "compare_with_poller"]
 
 _SEARCH_LIMIT_S: Final = 35.0
 """With the time for the database and for the last reads, the command ends within a minute."""
 
 _WATCH: Final = "If a poller deletes the rows that it has sent, add `--watch 60` while it runs."
+_NO_RECORD: Final = "No record of a row was found. If you know the topics, name them with --topic."
 _LOGIN: Final = (
     "For a proof, set TLS and the login in variables such as "
     "BRIDGE_KAFKA__PROPERTIES__SECURITY_PROTOCOL."
@@ -48,7 +52,7 @@ class Search(NamedTuple):
     watch_s: float = 0
 
 
-class PollerReport(NamedTuple):
+class PollerComparison(NamedTuple):
     """The proposal after the comparison, and sentences for the operator.
 
     Attributes:
@@ -66,14 +70,14 @@ class PollerReport(NamedTuple):
 
 def compare_with_poller(
     database: DatabaseSurvey, settings: Settings, proposal: Proposal, search: Search
-) -> PollerReport:
+) -> PollerComparison:
     """Return the proposal unchanged, with the reason, if no record of a row can be read."""
     layout = proposal.config.journals[JOURNAL].effective_layout
     # An outbox may have a column like a sequence number, but a framework's journal has no poller.
     if layout.is_event_store and proposal.keys["layout"].value != "custom":
-        return PollerReport(proposal)
+        return PollerComparison(proposal)
     if not (proposal.table.rows or search.watch_s):
-        return PollerReport(proposal, [f"None was read, because the table is empty. {_WATCH}"])
+        return PollerComparison(proposal, [f"None was read, because the table is empty. {_WATCH}"])
     try:
         topics = TopicSurvey(_with_login(settings, search.environ))
         rows = SeenRows(database, proposal.table, layout)
@@ -82,15 +86,25 @@ def compare_with_poller(
         finder = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
         evidence = finder.run(search.topics, searches_others=not search.topics)
     except BridgeError as error:
-        return PollerReport(proposal, [f"None was read: {error.what}. {_remedy(error)}"])
+        return PollerComparison(proposal, [f"None was read: {error.what}. {_remedy(error)}"])
     account = list(evidence.account)
     if not evidence.partitions:
         account.append("The brokers list no topic that this client may see.")
     elif missing := sorted(set(search.topics) - evidence.partitions.keys()):
         account.append(f"The brokers do not list {listed(missing)}.")
     if not evidence.pairs:
-        return PollerReport(proposal, [*account, f"No record of a row was found. {_WATCH}"])
+        return _without_pairs(proposal, evidence, account)
     return _report(settings, proposal, evidence)._replace(account=account)
+
+
+def _without_pairs(proposal: Proposal, evidence: Evidence, account: list[str]) -> PollerComparison:
+    table, layout = evidence.table, proposal.config.journals[JOURNAL].effective_layout
+    marks = (sent_rows(table, column, value) for column, value in named_marks(table, layout))
+    if not any(map(any, marks)):
+        return PollerComparison(proposal, [*account, f"No record of a row was found. {_WATCH}"])
+    reason = "rows are marked as sent, but no record holds it: the poller may send something else"
+    columns = proposal.columns | {"payload": Guess(layout.payload, reason, unsure=True)}
+    return PollerComparison(replace(proposal, columns=columns), [*account, _NO_RECORD])
 
 
 def _remedy(error: BridgeError) -> str:
@@ -102,7 +116,7 @@ def _remedy(error: BridgeError) -> str:
     return _LOGIN
 
 
-def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> PollerReport:
+def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> PollerComparison:
     try:
         learned = learn(settings, guessed, evidence)
     except ConfigError as error:
@@ -113,7 +127,7 @@ def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> Poller
         doubts = [f"Consumers of {listed(differing)} would get other records.", *doubts]
     sent = proposal.columns.get("sent")
     next_steps = [_CUT_OVER] if sent and needs_cut_over(sent) else []
-    return PollerReport(proposal, (), list(map(str, proofs)), doubts, next_steps)
+    return PollerComparison(proposal, (), list(map(str, proofs)), doubts, next_steps)
 
 
 def _with_login(settings: Settings, environ: Mapping[str, str]) -> KafkaSettings:

@@ -1,5 +1,6 @@
 """What the records prove loses its mark; what they do not show, or contradict, has one."""
 
+import base64
 import json
 from datetime import datetime, timedelta, timezone
 
@@ -49,7 +50,7 @@ def test_a_proved_file_has_no_mark(run):
 def test_without_records_the_proposal_is_that_of_the_table_alone(run):
     found = run(outbox(), count=0, more=[Sent("other", "k", {"total": 99})])
     assert found.journal.topics.name == "{app}.{tag}"
-    assert {"sent", "topics.name"} <= set(found.marks)
+    assert {"sent", "payload", "topics.name"} <= set(found.marks)
     assert "Found no record of a row at the end of other." in found.notes
 
 
@@ -185,3 +186,41 @@ def test_a_table_without_a_payload_is_read_if_records_show_the_value(run, value)
     assert "30 of 30 records of `jobs` reproduced" in found.notes
     with pytest.raises(SetupError, match="no column looks like a payload, and no record shows"):
         run(facts, count=0)
+
+
+def _with_bytes(run, encode):
+    rows = [[*row(n)[:3], b"\xff" + uid(n).encode(), *row(n)[4:], uid("e", n)] for n in range(30)]
+    columns = f"{COLUMNS.replace('payload:json', 'payload:bytes')} event_id:uuid"
+    facts = table("outbox", columns, *rows, unique=("id", "event_id"))
+    return run(facts, lambda row: Sent("orders", None, encode(row)))
+
+
+def test_a_payload_of_bytes_is_embedded_in_base64(run):
+    found = _with_bytes(run, lambda row: {"data": base64.b64encode(row["payload"]).decode()})
+    assert "30 of 30 records of `orders` reproduced" in found.notes
+
+
+def test_an_envelope_that_would_lack_the_payload_is_not_proposed(run):
+    found = _with_bytes(run, lambda row: {"id": row["event_id"], "data": row["payload"].hex()})
+    assert (found.journal.records, "payload" in found.marks) == (None, True)
+
+
+def test_a_topic_that_contains_the_only_aggregate_type_is_marked(run):
+    facts = table("outbox", f"{COLUMNS} aggregate_type", *([*row(n), "order"] for n in range(30)))
+    found = run(facts, lambda row: bare(row, topic="order.events"))
+    assert 'UNSURE: or `tags_column: aggregate_type` with `name: "{tag}.events"`' in found.yaml
+
+
+def test_a_stored_trace_context_is_sent_in_place_of_the_pollers_span(run):
+    rows = [[*row(n, status="sent" if n < 30 else "new"), f"00-{n}-stored-01"] for n in range(31)]
+    facts = table("outbox", f"{COLUMNS} trace_parent", *rows)
+    found = run(facts, lambda row: bare(row, headers={"traceparent": f"00-{row['id']}-own-01"}))
+    [record] = found.records(facts.rows[:1])
+    assert (dict(record.headers)["traceparent"], found.marks) == ("00-0-stored-01", [])
+
+
+def test_a_doubt_about_a_header_that_bridge_adds_is_no_mark(run):
+    rows = [[*row(n, status="sent" if n < 30 else "new"), "north"] for n in range(31)]
+    facts = table("outbox", f"{COLUMNS.replace('event_type', 'label')} tenant_id", *rows)
+    assert "event_type" in run(facts, count=0).marks
+    assert run(facts).marks == []
