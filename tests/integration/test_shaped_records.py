@@ -89,6 +89,7 @@ def test_replay_reanchor_and_clean_up_keep_the_bytes(outbox, log):
 
 @pytest.mark.sampled
 @either_way
+@pytest.mark.slow_cases("mariadb-trigger")
 def test_a_row_that_does_not_fit_is_parked_until_the_shape_allows_it(outbox, log):
     _configure(outbox, log, _VALUE | {"note": {"from": "note", "as": "number"}})
     _insert(outbox, "old", "{}", "")
