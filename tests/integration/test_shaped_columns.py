@@ -87,6 +87,10 @@ def stage(request, tmp_path, kafka, app):
         found.sql("SET GLOBAL time_zone = DEFAULT")
 
 
+def _is_mysql(stage):
+    return not stage.is_postgres and "MariaDB" not in stage.sql("SELECT version()")[0][0]
+
+
 def _published(stage, log, table, columns, records):
     """Return the records of one row from before `init`, and of an equal one from after it."""
     types = (
@@ -130,6 +134,8 @@ def test_each_type_has_the_same_bytes(stage, log, case):
     shape = {"value": members, "headers": headers}
     old, new = _published(stage, log, table, {"payload": "body", **columns}, shape)
     expected = ",".join(f'"{name}":{table[name].written}' for name in sorted(table))
+    if _is_mysql(stage):  # its type JSON stores the number as a double
+        expected = expected.replace('a": 1.10', 'a": 1.1').replace('a\\": 1.10', 'a\\": 1.1')
     assert [old.value.decode(), new.value.decode()] == [f"{{{expected}}}"] * 2
     old_headers, new_headers = (
         {name: value for name, value in record.headers if name.startswith(("x-", "column:"))}
@@ -145,8 +151,7 @@ def test_each_type_has_the_same_bytes(stage, log, case):
 @pytest.mark.parametrize("log", [True, False], ids=["log", "trigger"])
 def test_a_plain_column_is_the_whole_value(stage, log, kind):
     text = _UUID if kind == "uuid" else "42"
-    is_mysql = stage.url.startswith("mysql") and "Maria" not in stage.sql("SELECT version()")[0][0]
-    mysql_kind = "char(36)" if is_mysql and kind == "uuid" else kind
+    mysql_kind = "char(36)" if _is_mysql(stage) and kind == "uuid" else kind
     table = {"job": _Column(kind, mysql_kind, f"'{text}'", {}, text)}
     columns = {"payload": "job", "content_type": "text/plain"}
     records = _published(stage, log, table, columns, {})
