@@ -33,6 +33,7 @@ __all__ = [
     "TopicFacts",
     "exact_size",
     "mark_late",
+    "unlimited_topic",
     "with_records",
 ]
 
@@ -110,6 +111,11 @@ class TopicFacts:
             limit = self.timestamp_after_max_ms
             return f"its time is further ahead than message.timestamp.after.max.ms={limit} allows"
         return None
+
+
+def unlimited_topic(name: str, partitions: int = 1) -> TopicFacts:
+    """Return the facts of a topic that accepts any record, to encode rows for a comparison."""
+    return TopicFacts(name, "", partitions, 2**31 - 1, -1, _INT64_MAX, _INT64_MAX, append_time=True)
 
 
 # This runs for every event, and a named tuple's own constructor is twice as slow.

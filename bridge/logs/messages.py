@@ -67,7 +67,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "outbox_not_purged": "Published rows stay in the copy table or log for now; no event waits.",
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
-    "rows_may_repeat": "Another relay's records resemble rows that this one will publish.",
+    "rows_may_repeat": "Another relay or a poller may have sent rows that this relay will publish.",
     "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",
     "purged_rows_left_out": "Rows of the table are not published: no copy shows their numbers.",
     "backfill_order_unknown": "Nothing shows the order of an entity's rows from before `init`.",

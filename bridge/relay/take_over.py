@@ -20,6 +20,7 @@ from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
 from bridge.relay.former_app import OtherRelays
+from bridge.relay.unmarked_poller import UnmarkedPoller
 
 __all__ = ["TakeOver"]
 
@@ -86,16 +87,19 @@ class TakeOver:
         tags = table.tags(_TAG_ROWS, self._config.topics.max_topics)
         self._require_same_names(self._names.of_tags(tuple(tags)))
         other_relays = OtherRelays(self._config, self._name)
+        poller = UnmarkedPoller(self._config, self._name)
         for topic in self._brokers.topics.facts(self._topics(tags)).values():
             records = []
             for record in last_records(self._brokers.settings, [topic]):
                 if self._is_own(record):
                     raise cursor_lost(topic.name)
                 other_relays.add(record)
+                poller.add(record)
                 records.append(record._replace(value=None))
             self._require_placement(topic, records)
             self._warn_of_other_producer(topic, records, note)
         other_relays.require_other_events(table)
+        poller.require_unsent_rows(table)
 
     def _require_same_names(self, topics: Iterable[str]) -> None:
         """A poller does not escape a tag, so consumers may be waiting on another topic."""

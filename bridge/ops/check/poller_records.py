@@ -21,8 +21,8 @@ __all__ = ["check_poller_records"]
 
 _SEARCH_LIMIT_S: Final = 10.0
 _HINT: Final = (
-    "if consumers depend on that, run `bridge discover`, which writes the configuration from "
-    "these records"
+    "if consumers depend on that, correct the configuration; `bridge discover` proposes one from "
+    "these records, and marks what it cannot state"
 )
 _REPEAT_HINT: Final = (
     "if the poller keeps a last id or time, set `columns.sent: false`, and run `bridge cut-over` "
@@ -82,6 +82,7 @@ def _evidence(context: JournalContext) -> Evidence | None:
         return None
     rows = SeenRows(database, database.sampled(table), layout)
     rows.refresh()
+    rows.add_rare_kinds()
     topics = TopicSurvey(context.brokers.settings)
     encoded = encoded_rows(context.config, context.name, table, rows.table.rows, {})
     configured = {record.topic for row in encoded for record in row.records}

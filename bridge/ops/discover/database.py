@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -17,6 +17,7 @@ from sqlalchemy import (
     create_engine,
     event,
     literal_column,
+    or_,
     select,
     table,
 )
@@ -201,8 +202,29 @@ class DatabaseSurvey:
             return self._newest(conn, facts, _rising_id(facts) or newest_by, limit)
         return facts.rows
 
+    def rows_of_other_kinds(
+        self, facts: TableFacts, newest_by: str | None, known: Mapping[str, Collection[str]]
+    ) -> Sequence[SampledRow] | None:
+        """Return a few newest rows that have another value than the known ones in some column.
+
+        That takes a scan; None if the server has cancelled it.
+        """
+        is_other = (
+            self._printed_sql(name, facts.columns[name], _VALUE_LIMIT).not_in(sorted(values))
+            for name, values in known.items()
+        )
+        condition = or_(*is_other)
+        with self._reading() as conn, suppress(DBAPIError):
+            return self._newest(conn, facts, _rising_id(facts) or newest_by, _ROWS, condition)
+        return None
+
     def _newest(
-        self, conn: Connection, facts: TableFacts, newest_by: str | None, limit: int
+        self,
+        conn: Connection,
+        facts: TableFacts,
+        newest_by: str | None,
+        limit: int,
+        *conditions: ColumnElement[bool],
     ) -> tuple[SampledRow, ...]:
         selected = [
             self._printed_sql(name, one, _VALUE_LIMIT).label(f"value {number}")
@@ -210,7 +232,8 @@ class DatabaseSurvey:
         ]
         source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
         order: list[Any] = [column(newest_by).desc()] if newest_by else []
-        found = conn.execute(select(*selected).select_from(source).order_by(*order).limit(limit))
+        query = select(*selected).select_from(source).where(*conditions)
+        found = conn.execute(query.order_by(*order).limit(limit))
         kinds = [one.kind for one in facts.columns.values()]
         texts = (map(_printed, kinds, row) for row in found)
         return tuple(dict(zip(facts.columns, row, strict=True)) for row in texts)

@@ -8,7 +8,7 @@ from typing import Final
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
+from bridge.envelope.records import OutboundRecord, RowEncoder, unlimited_topic
 from bridge.errors import shortened
 from bridge.journals.shared.rows.mapper import RAW_PREFIX, RowMapper
 from bridge.kafka.factory import topic_names
@@ -22,7 +22,6 @@ from bridge.redact import redact
 
 __all__ = ["encoded_rows", "sample_record"]
 
-_UNLIMITED: Final = 2**31 - 1
 _OWN_PREFIXES: Final = ("ce_", "bridge_")
 
 
@@ -63,14 +62,10 @@ def encoded_rows(
     formatter = formatter_of(config, journal, source)
     names = topic_names(config, journal)
     encoder = RowEncoder(names, source, event_times=False, formatter=formatter)
-    topics = {name: _unlimited(name, partitions.get(name, 1)) for name in encoder.topics_of(events)}
+    topics = {
+        name: unlimited_topic(name, partitions.get(name, 1)) for name in encoder.topics_of(events)
+    }
     return encoder.encode(events, topics, 0)
-
-
-def _unlimited(name: str, partitions: int) -> TopicFacts:
-    return TopicFacts(
-        name, "", partitions, _UNLIMITED, -1, _UNLIMITED, _UNLIMITED, append_time=True
-    )
 
 
 def _journal_row(layout: Layout, table: TableFacts, row: SampledRow) -> JournalRow:

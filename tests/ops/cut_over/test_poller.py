@@ -223,3 +223,24 @@ def test_a_poller_is_recognized_on_a_table_with_the_columns_of_debezium(keeping)
 
     keeping.connector_publishes(keeping.write("a"))
     assert "comparison" in keeping.cut_over("--dry-run", "--json").json
+
+
+def test_a_relay_before_the_cut_over_is_refused_and_emptied_partitions_drop_no_row(outbox):
+    outbox.configure_for(log=True)
+    outbox.commit("a" * 6 + "b" * 6)
+    outbox.send()
+    outbox.commit("a")
+    outbox.bridge.call("init")
+    early = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert (early.code, "run `bridge cut-over` first" in early.err) == (6, True), early
+
+    first = next(record for record in outbox.records() if record.key == b"a")
+    delete_records(outbox.servers, outbox.topic, first.partition, 6)
+    assert "start the poller until it has sent a new row" in outbox.refusal("--if-unknown", "skip")
+    outbox.send()
+    outbox.commit("a")
+    assert outbox.report("--if-unknown", "skip")["pending"] == 1
+    outbox.drain()
+    settings = kafka_settings(load_config(outbox.bridge.config, {}))
+    retained = (r for p in range(_PARTITIONS) for r in read_partition(settings, outbox.topic, p))
+    assert sorted(json.loads(record.value)["n"] for record in retained) == list(range(7, 15))

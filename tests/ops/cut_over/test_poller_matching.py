@@ -6,20 +6,27 @@ from hypothesis import strategies as st
 
 from bridge.config import Config
 from bridge.core.compare.order import OrderFacts
-from bridge.ops.audit.record_content import RecordContent
+from bridge.kafka.canonical_content import CanonicalContent
 from bridge.ops.cut_over.comparison import digest
 from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.index import PollerIndex
 from bridge.ops.cut_over.poller.report import PollerReport
-from bridge.ops.cut_over.poller.verdict import PolledRow, RowVerdict, verdict_of
+from bridge.ops.cut_over.poller.verdict import (
+    PolledRow,
+    RowEvidence,
+    RowVerdict,
+    TruncatedPartition,
+    verdict_of,
+)
 
 _COLUMNS = {"id": "id", "persistence_id": "k", "payload": "body", "tags": "t", "sent": False}
 _JOURNAL = {"url": "postgresql://db/shop", "layout": "custom", "table": "o", "columns": _COLUMNS}
 _CONFIG = Config.model_validate(
     {"app": "shop", "kafka": {"bootstrap_servers": "kafka:9092"}, "journals": {"o": _JOURNAL}}
 )
-_CANONICAL = RecordContent(_CONFIG, "o")
+_CANONICAL = CanonicalContent(_CONFIG, "o")
 _NOW_MS, _MINUTE_MS = 1_700_000_000_000, 60_000
+_DAY_MS = 1_440 * _MINUTE_MS
 _FIRST_PARTITION = {("t", 0): None}
 
 SENT, WAITING, SKIPPED = RowVerdict.SENT, RowVerdict.WAITING, RowVerdict.SKIPPED
@@ -112,6 +119,22 @@ def test_only_a_time_shows_that_a_row_of_an_emptied_partition_waits():
     times = {1: _NOW_MS - _MINUTE_MS, 2: _NOW_MS + _MINUTE_MS}
     found = _verdicts("b=1 a=2 a=3 a=4", "b=1", truncated={("t", 0): _NOW_MS}, times=times)
     assert found == [SENT, UNKNOWN, WAITING, UNKNOWN]
+
+
+def test_a_raised_retention_does_not_turn_an_expired_record_into_a_skipped_row():
+    times = dict.fromkeys(range(3), _NOW_MS - 30 * _DAY_MS)
+    truncated = {("t", 0): _NOW_MS - 90 * _DAY_MS}
+    assert _verdicts("a=1 b=2 a=3", "b=2", truncated=truncated, times=times) == [
+        UNKNOWN,
+        SENT,
+        WAITING,
+    ]
+
+
+def test_a_row_since_init_waits_even_if_its_topic_was_emptied():
+    emptied = TruncatedPartition(None, None, is_presumed=True)
+    row = PolledRow("t", b"a", 9, 9, order=OrderFacts(predates_init=False))
+    assert verdict_of(row, RowEvidence(truncated=[emptied])) == WAITING
 
 
 def test_a_table_without_an_order_shows_neither_skipped_rows_nor_retained_ones():

@@ -94,16 +94,21 @@ def test_the_hint_for_a_large_object_makes_the_payload_readable(stage, statement
     assert 'value: {"n": 1}' in discover(stage).out
 
 
+def _without_topics(notes):
+    """Other tests create and delete topics on these brokers meanwhile."""
+    return re.sub(r"Topics:\n(  .*\n)+", "", notes)
+
+
 @on_mariadb
 def test_the_sql_mode_changes_nothing(stage, role):
     account = make_url(role)
     stage.sql(f"GRANT ALL ON {account.database}.* TO {account.username}")
-    expected = discover(stage, url=role).err
+    expected = _without_topics(discover(stage, url=role).err)
     assert "CREATE" not in expected
     for mode in ("ANSI_QUOTES", "ANSI", "NO_BACKSLASH_ESCAPES", "ORACLE", "MSSQL", "TRADITIONAL"):
         in_mode = account.update_query_dict({"sql_mode": mode}).render_as_string(False)
         found = discover(stage, url=in_mode)
-        assert (found.err, "key: o-1" in found.out) == (expected, True), mode
+        assert (_without_topics(found.err), "key: o-1" in found.out) == (expected, True), mode
 
 
 @on_mariadb

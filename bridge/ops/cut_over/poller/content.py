@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from bridge.envelope.headers import Header
-from bridge.ops.audit.record_content import RecordContent, is_trace_header
+from bridge.kafka.canonical_content import CanonicalContent, is_trace_header
 from bridge.ops.cut_over.comparison import digest
 
 __all__ = ["ContentDigests"]
@@ -25,7 +25,7 @@ class ContentDigests(NamedTuple):
     @classmethod
     def of(
         cls,
-        canonical: RecordContent,
+        canonical: CanonicalContent,
         key: bytes | None,
         value: bytes | None,
         headers: Iterable[Header],

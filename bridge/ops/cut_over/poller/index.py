@@ -224,9 +224,11 @@ class PollerIndex(TempDatabase):
         found: dict[str, dict[int, TruncatedPartition]] = {}
         for (topic, partition), expired_until_ms in truncated.items():
             # retention.bytes leaves the newest segment, so only retention.ms empties a partition.
-            position, until_ms = retained.get((topic, partition), (None, expired_until_ms))
-            until_ms = None if until_ms == _ANY_TIME else until_ms
-            found.setdefault(topic, {})[partition] = TruncatedPartition(position, until_ms)
+            state = TruncatedPartition(None, expired_until_ms, is_presumed=True)
+            if (topic, partition) in retained:
+                position, sent_ms = retained[topic, partition]
+                state = TruncatedPartition(position, None if sent_ms == _ANY_TIME else sent_ms)
+            found.setdefault(topic, {})[partition] = state
         return found
 
     def _history(self, row: PolledRow) -> KeyHistory:

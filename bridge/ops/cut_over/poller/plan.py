@@ -9,10 +9,10 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import CutOver, encode_events
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.kafka.canonical_content import CanonicalContent
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges, headers_of
 from bridge.logs import get_logger
-from bridge.ops.audit.record_content import RecordContent
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
 from bridge.ops.audit.topics import TopicRecord, read_messages, record_of
 from bridge.ops.context import JournalContext
@@ -21,7 +21,13 @@ from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.index import PollerIndex, TopicCounts
 from bridge.ops.cut_over.poller.report import PollerReport
 from bridge.ops.cut_over.poller.rows import ids_in_table, polled_rows
-from bridge.ops.cut_over.poller.verdict import PolledRow, RowVerdict, is_written_after, verdict_of
+from bridge.ops.cut_over.poller.verdict import (
+    PolledRow,
+    RowVerdict,
+    follows_sent_rows,
+    is_written_after,
+    verdict_of,
+)
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
@@ -92,6 +98,7 @@ class PollerPlan:
         self._spans = {at: span for at, span in spans.items() if context.names.routes_to(at[0])}
         self._without_record = Counter[str]()
         self._skipped_topics: set[str] = set()
+        self._likely_waiting = 0
         self.row_topics: set[str] = set()
         self.report = PollerReport()
         self._require_all_rows()
@@ -131,6 +138,15 @@ class PollerPlan:
 
     def require_safe(self) -> None:
         """Raise `OperatorError` if there are unknown rows, and no decision about them."""
+        # `skip` is the right answer for old rows, and would drop these with them.
+        if self._likely_waiting and self._choices.if_unknown != "publish":
+            raise refusal(
+                self._context.name,
+                f"{self._likely_waiting} rows follow the poller's last record, but their "
+                "partitions were emptied, so nothing shows that they still wait",
+                "start the poller until it has sent a new row, stop it, and run the command again. "
+                "Or add `--if-unknown publish`, which publishes every unknown row",
+            )
         for verdict, (what, hint) in _UNDECIDED.items():
             if (count := self.report.counts[verdict]) and not self._choices.if_unknown:
                 raise refusal(self._context.name, f"{count} {what}", hint)
@@ -164,7 +180,7 @@ class PollerPlan:
     def _add_records(self, index: PollerIndex, spans: OffsetRanges) -> Iterator[TopicRecord]:
         """Store other producers' records, and yield the relay's."""
         context = self._context
-        canonical, source = RecordContent(context.config, context.name), context.source
+        canonical, source = CanonicalContent(context.config, context.name), context.source
         for at, message in read_messages(context.brokers.settings, spans):
             record = record_of(message, at, source)
             if record.sequence_nr is not None:
@@ -196,6 +212,8 @@ class PollerPlan:
                 self._count_without_record(row, verdict)
                 verdict = self._overruled(verdict, row, doubtful)
             self.report.add(verdict, row)
+            if verdict is RowVerdict.UNKNOWN and evidence.history is None:
+                self._likely_waiting += follows_sent_rows(row, evidence)
             is_due = choices.if_unknown != "skip" if verdict.is_unknown else verdict in _UNSENT
             if not is_due and verdict is not RowVerdict.RESUMED:
                 yield row

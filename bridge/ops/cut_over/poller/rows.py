@@ -8,10 +8,10 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.journals.registry import open_outbox_table
+from bridge.kafka.canonical_content import CanonicalContent
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.ops.audit.journal_rows import id_column, rows_from
 from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.record_content import RecordContent
 from bridge.ops.audit.row_order import RowOrder
 from bridge.ops.audit.tombstones import Tombstones
 from bridge.ops.context import JournalContext
@@ -39,7 +39,7 @@ def polled_rows(
         BridgeError: the database or the schema registry cannot be read.
     """
     config, journal = context.config, context.name
-    canonical, tombstones = RecordContent(config, journal), Tombstones(context)
+    canonical, tombstones = CanonicalContent(config, journal), Tombstones(context)
     row_order, id_name = RowOrder(context), id_column(context)
     placement = Placement(context, {name: facts.partitions for name, facts in topics.items()})
     with ExitStack() as clients:

@@ -18,6 +18,7 @@ __all__ = [
     "RowVerdict",
     "Stray",
     "TruncatedPartition",
+    "follows_sent_rows",
     "is_written_after",
     "verdict_of",
 ]
@@ -86,10 +87,12 @@ class TruncatedPartition(NamedTuple):
     Attributes:
         first_position: of the first row that certainly has a record in it.
         deleted_until_ms: the deleted records were sent before this time.
+        is_presumed: only the present ``retention.ms`` gives that time, and it may have been raised.
     """
 
     first_position: int | None
     deleted_until_ms: int | None
+    is_presumed: bool = False
 
 
 class Stray(NamedTuple):
@@ -156,11 +159,19 @@ def verdict_of(row: PolledRow, evidence: RowEvidence) -> RowVerdict:
         return RowVerdict.UNKNOWN
     if not all(_would_be_retained(row, partition) for partition in evidence.truncated):
         return RowVerdict.UNKNOWN
+    is_overtaken = evidence.last_position is not None and row.position < evidence.last_position
+    is_presumed = any(partition.is_presumed for partition in evidence.truncated)
+    if is_overtaken and is_presumed and row.order.predates_init:  # few rows are really skipped
+        return RowVerdict.UNKNOWN
     if any(_may_be_record(row, stray) for stray in evidence.strays):
         return RowVerdict.UNKNOWN_RECORD
-
-    is_overtaken = evidence.last_position is not None and row.position < evidence.last_position
     return RowVerdict.SKIPPED if is_overtaken and row.is_ordered else RowVerdict.WAITING
+
+
+def follows_sent_rows(row: PolledRow, evidence: RowEvidence) -> bool:
+    """Return whether the poller has not visibly reached a row, so that it most likely waits."""
+    last = evidence.last_position
+    return row.is_ordered and last is not None and row.position > last
 
 
 def is_written_after(row: PolledRow, time_ms: int | None) -> bool:
@@ -182,6 +193,9 @@ def _after_compaction(row: PolledRow, history: KeyHistory) -> RowVerdict | None:
 
 
 def _would_be_retained(row: PolledRow, partition: TruncatedPartition) -> bool:
+    """The poller is stopped before `bridge init`, so a later row has no record that is gone."""
+    if not row.order.predates_init:
+        return True
     first = partition.first_position
     follows_first = row.is_ordered and first is not None and row.position > first
     return follows_first or is_written_after(row, partition.deleted_until_ms)

@@ -8,9 +8,9 @@ from typing import Any, Final
 from bridge.envelope.formats.exact_json import JsonNumber, json_text
 from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME
 from bridge.envelope.formats.shaped import MERGED, MemberPath
+from bridge.kafka.canonical_content import canonical_json
 from bridge.layouts import Layout
 from bridge.layouts.references import written
-from bridge.ops.audit.record_content import canonical_json
 from bridge.ops.discover.guessing import Guess, Guesses
 from bridge.ops.discover.learning.documents import as_text, members_of, parsed
 from bridge.ops.discover.learning.evidence import Evidence

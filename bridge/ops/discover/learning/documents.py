@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from bridge.envelope.formats.exact_json import parse_verbatim
 from bridge.envelope.formats.shaped import MemberPath
-from bridge.ops.audit.record_content import canonical_json
+from bridge.kafka.canonical_content import canonical_json
 
 __all__ = ["as_text", "members_of", "parsed", "plain"]
 

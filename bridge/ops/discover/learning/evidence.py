@@ -22,6 +22,7 @@ __all__ = ["Evidence", "SeenRows", "TopicSearch"]
 
 _WATCH_PAUSE_S: Final = 0.05
 _READ_LIMIT_S: Final = 10.0
+_RARE_LIMIT_S: Final = 5.0
 _MAX_ROWS: Final = 10_000
 _MAX_ROW_BYTES: Final = 64 * 2**20
 _BATCH_PARTITIONS: Final = 1_000
@@ -71,6 +72,10 @@ class SeenRows:
         # A time in JSON cannot be sorted by.
         time_column = layout.timestamp if layout.timestamp in table.columns else None
         self._read = partial(database.newest_rows, table, layout.id or time_column)
+        self._read_others = partial(database.rows_of_other_kinds, table, layout.id or time_column)
+        kinds = (layout.tag_column, layout.event_type)
+        self._kind_columns = [name for name in table.columns if name in kinds]
+        self._older: set[tuple[object, ...]] = set()
         self._key = sorted(table.unique[0] if table.unique else table.columns)
         self._rows: dict[tuple[object, ...], SampledRow] = {}
         self._present: set[tuple[object, ...]] = set()
@@ -84,11 +89,12 @@ class SeenRows:
     @property
     def deleted(self) -> set[int]:
         """The numbers of the rows that the last read no longer returned."""
-        return {number for number, key in enumerate(self._rows) if key not in self._present}
+        present = self._present | self._older
+        return {number for number, key in enumerate(self._rows) if key not in present}
 
     def refresh(self) -> bool:
         """Read the newest rows again; return whether that has changed what is known."""
-        rows = {tuple(row[name] for name in self._key): row for row in self._read()}
+        rows = self._by_key(self._read())
         changed = {key: row for key, row in rows.items() if self._rows.get(key) != row}
         for key, row in changed.items():
             if key in self._rows or not self._is_full:
@@ -104,6 +110,28 @@ class SeenRows:
         while not (deadline.expired or self._is_full):
             time.sleep(_WATCH_PAUSE_S)
             self.refresh()
+
+    def add_rare_kinds(self) -> bool:
+        """Add older rows of the types that the newest lack; return False if some may be missing.
+
+        A rare event may have a topic or a shape of its own.
+        """
+        deadline = Deadline(_RARE_LIMIT_S)
+        while not deadline.expired:
+            known = {name: set(map(str, self.table.values(name))) for name in self._kind_columns}
+            known = {name: values for name, values in known.items() if len(values) <= _MAX_NAMES}
+            rows = self._read_others(known) if known else ()
+            if rows is None:
+                return False
+            added = {key: row for key, row in self._by_key(rows).items() if key not in self._rows}
+            if not added:
+                return True
+            self._rows |= added
+            self._older |= added.keys()
+        return False
+
+    def _by_key(self, rows: Sequence[SampledRow]) -> dict[tuple[object, ...], SampledRow]:
+        return {tuple(row[name] for name in self._key): row for row in rows}
 
     @property
     def _is_full(self) -> bool:

@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from bridge.config.shape import PartKeys, layout_violations, name_violations
+from bridge.kafka.canonical_content import is_trace_header
 from bridge.layouts import Layout, reference
-from bridge.ops.audit.record_content import is_trace_header
 from bridge.ops.discover.guessing import Guess, Guesses, bookkeeping_columns
 from bridge.ops.discover.learning.content import ContentLearner
 from bridge.ops.discover.learning.documents import parsed

@@ -8,12 +8,13 @@ from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.formats.exact_json import json_text
 from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import shortened
+from bridge.kafka.canonical_content import CanonicalContent, canonical_json, is_trace_header
 from bridge.kafka.consume.ranges import LogRecord
-from bridge.ops.audit.record_content import RecordContent, canonical_json, is_trace_header
 from bridge.ops.discover.learning.documents import parsed
 from bridge.ops.discover.learning.evidence import Evidence
 from bridge.ops.discover.learning.pairing import Pair
 from bridge.ops.discover.sample import encoded_rows
+from bridge.ops.text import listed
 from bridge.redact import redact
 
 __all__ = ["TopicProof", "differing_headers", "prove"]
@@ -43,7 +44,7 @@ class TopicProof(NamedTuple):
 
 def prove(config: Config, journal: str, evidence: Evidence) -> list[TopicProof]:
     """Compare each pair. Further headers, and a key where the poller has none, do no harm."""
-    content = RecordContent(config, journal)
+    content = CanonicalContent(config, journal)
     differences: dict[str, list[str | None]] = {topic: [] for topic in evidence.record_counts}
     for pair, encoded in _encoded(config, journal, evidence):
         record = pair.record
@@ -64,7 +65,7 @@ def prove(config: Config, journal: str, evidence: Evidence) -> list[TopicProof]:
 
 def differing_headers(config: Config, journal: str, evidence: Evidence) -> list[str]:
     """Return the names of the poller's headers that the configuration does not reproduce."""
-    content = RecordContent(config, journal)
+    content = CanonicalContent(config, journal)
     names: dict[str, None] = {}
     for pair, encoded in _encoded(config, journal, evidence):
         own = _headers(encoded.records[0]) if encoded.records else {}
@@ -81,7 +82,7 @@ def _encoded(
 
 
 def _differences(
-    record: LogRecord, encoded: EncodedRow[OutboundRecord], content: RecordContent
+    record: LogRecord, encoded: EncodedRow[OutboundRecord], content: CanonicalContent
 ) -> Iterator[str]:
     if encoded.problem:
         yield f"bridge would park the row: {redact(encoded.problem)}"
@@ -114,7 +115,7 @@ def _headers(record: OutboundRecord) -> dict[str, bytes]:
 
 
 def _other_headers(
-    record: LogRecord, own: Mapping[str, bytes], content: RecordContent
+    record: LogRecord, own: Mapping[str, bytes], content: CanonicalContent
 ) -> Iterator[str]:
     for name, value in record.headers.items():
         if content.header(name, value) != content.header(name, own.get(name, b"")):
@@ -127,7 +128,9 @@ def _value_difference(theirs: Any, ours: Any, path: Sequence[str] = ()) -> str:
         for name in dict.fromkeys((*theirs, *ours)):
             if name not in theirs or name not in ours:
                 texts = (json_text(side[name]) if name in side else None for side in (theirs, ours))
-                return _contrast(f"the member {'.'.join((*path, name))}", *texts)
+                contrast = _contrast(f"the member {'.'.join((*path, name))}", *texts)
+                added = [other for other in ours if other not in theirs and other != name]
+                return f"{contrast}, but {listed(added)}" if added and name in theirs else contrast
             if canonical_json(theirs[name]) != canonical_json(ours[name]):
                 return _value_difference(theirs[name], ours[name], (*path, name))
     part = f"the member {'.'.join(path)}" if path else "the value"

@@ -12,9 +12,9 @@ from bridge.config.shape import PartKeys
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.shape_parts import PartWriter, SourceValues
+from bridge.kafka.canonical_content import canonical_json
 from bridge.layouts import Layout, reference
 from bridge.layouts.references import placed_name, written
-from bridge.ops.audit.record_content import canonical_json
 from bridge.ops.discover.guessing import Guess, bookkeeping_columns
 from bridge.ops.discover.learning.documents import as_text, members_of, parsed, plain
 from bridge.ops.discover.learning.evidence import Evidence

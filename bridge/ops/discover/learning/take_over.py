@@ -22,7 +22,7 @@ from bridge.ops.text import listed
 
 __all__ = ["PollerComparison", "Search", "compare_with_poller"]
 
-_SEARCH_LIMIT_S: Final = 35.0
+_SEARCH_LIMIT_S: Final = 30.0
 """With the time for the database and for the last reads, the command ends within a minute."""
 
 _WATCH: Final = "If a poller deletes the rows that it has sent, add `--watch 60` while it runs."
@@ -82,6 +82,7 @@ def compare_with_poller(
         topics = TopicSurvey(_with_login(settings, search.environ))
         rows = SeenRows(database, proposal.table, layout)
         rows.watch(search.watch_s)
+        has_all_kinds = rows.add_rare_kinds()
         payload = None if proposal.table.stand_in_payload else layout.payload
         finder = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
         evidence = finder.run(search.topics, searches_others=not search.topics)
@@ -94,7 +95,13 @@ def compare_with_poller(
         account.append(f"The brokers do not list {listed(missing)}.")
     if not evidence.pairs:
         return _without_pairs(proposal, evidence, account)
-    return _report(settings, proposal, evidence)._replace(account=account)
+    report = _report(settings, proposal, evidence)
+    doubts = list(report.doubts)
+    if not has_all_kinds:
+        doubts.append("Older rows may have further event types: the table is too large to search.")
+    if unpaired := sorted(set(search.topics) - evidence.record_counts.keys()):
+        doubts.append(f"No row was found for {listed(unpaired)}, so the file sends nothing there.")
+    return report._replace(account=account, doubts=doubts)
 
 
 def _without_pairs(proposal: Proposal, evidence: Evidence, account: list[str]) -> PollerComparison:

@@ -83,6 +83,9 @@ class _Database:
     def newest_rows(self, _facts, _newest_by):
         return self._table.rows[::-1]
 
+    def rows_of_other_kinds(self, _facts, _newest_by, _known):
+        return ()
+
     def obstacles(self, _facts):
         return []
 

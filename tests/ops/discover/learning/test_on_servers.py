@@ -118,6 +118,25 @@ def test_the_unedited_file_continues_a_pollers_topic(request, product, tmp_path,
     assert stage.comparisons() == []
 
 
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_a_rare_event_type_beyond_the_newest_rows_keeps_its_topic(
+    request, product, tmp_path, kafka, app
+):
+    stage = EnvelopeOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
+    refunds, payload = f"{app}-refunds", json.dumps({"ref": str(uuid.uuid4())})
+    stage.admin.create_topics([NewTopic(refunds, 1)])[refunds].result(30)
+    stage.sql(_INSERT, key="o-1", kind="Refunded", request=None, payload=payload)
+    [(key, value, _)] = stage.unsent()
+    producer = Producer({"bootstrap.servers": stage.servers})
+    producer.produce(refunds, json.dumps(value), key)
+    assert producer.flush(30) == 0
+    stage.sql("UPDATE outbox SET published = true")
+    rows = (f"""('o-{n % 12}', 'Paid', '{{"ref": "{uuid.uuid4()}"}}')""" for n in range(2_100))
+    stage.sql(f"INSERT INTO outbox (order_id, event_type, payload) VALUES {', '.join(rows)}")
+    stage.poll()
+    assert f"map: {{Paid: {stage.topic}, Refunded: {refunds}}}" in discover(stage).out
+
+
 class _DeletingOutbox(PolledOutbox):
     def poll(self, producer):
         super().poll(producer)

@@ -11,7 +11,7 @@ from bridge.config.shape import shape_of
 from bridge.envelope.formats.exact_json import JsonNumber, parse_verbatim
 from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME, ShapePart
 
-__all__ = ["RecordContent", "canonical_json", "is_trace_header"]
+__all__ = ["CanonicalContent", "canonical_json", "is_trace_header"]
 
 _MADE_UP: Final = "made up"
 _NOT_JSON: Final = (ValueError, ArithmeticError, RecursionError)
@@ -25,7 +25,7 @@ _TRACE_HEADERS: Final = re.compile(
 )
 
 
-class RecordContent:
+class CanonicalContent:
     """Equal results mean the same content.
 
     A poller parses and prints JSON, so spacing, the order of members and the spelling of numbers do
