@@ -78,7 +78,7 @@ def cut_over(
     accept_differences: bool,
     as_json: bool,
 ) -> None:
-    """Take the topics over from a Debezium outbox connector or a poller.
+    """Take the topics over from Debezium or a poller.
 
     Run `bridge init` while the connector runs, stop the connector, run this command, and start the
     relays. It matches records and events by the header id, checks that the relay would publish the
