@@ -87,11 +87,12 @@ FROM JSON_TABLE(%(keys)s, '$[*]'
                 COLUMNS (n FOR ORDINALITY, digest CHAR(32) CHARACTER SET utf8mb4 PATH '$')) AS listed
 
 -- name: shared_numbers
+-- The digest compares ids byte by byte, whatever their type and collation. MySQL 9.6 has only SHA2.
 SELECT number
 FROM (SELECT {number} AS number FROM {journal_table} AS raw
-      JOIN (SELECT MD5({event_id}) AS id FROM {journal_table} AS raw
+      JOIN (SELECT SHA2({event_id}, 256) AS id FROM {journal_table} AS raw
             GROUP BY 1 HAVING COUNT(*) > 1) AS repeated_ids
-      ON repeated_ids.id = MD5({event_id})) AS numbered
+      ON repeated_ids.id = SHA2({event_id}, 256)) AS numbered
 WHERE number IS NOT NULL GROUP BY number HAVING COUNT(*) > 1 ORDER BY number
 
 -- name: highest_copied
