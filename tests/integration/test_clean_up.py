@@ -244,3 +244,40 @@ def test_a_table_whose_event_id_is_not_its_primary_key_is_cleaned(outbox, log):
     outbox.bridge.call("init")
     outbox.add("a", "b")
     assert left_by_clean_up(outbox) == []
+
+
+on_mysql = pytest.mark.parametrize("outbox", DATABASES[1:], indirect=True)
+
+
+@on_mysql
+def test_a_unique_key_serves_as_the_primary_key_and_init_refuses_a_table_with_neither(outbox):
+    outbox.sql(
+        "DROP TABLE outbox",
+        "CREATE TABLE outbox (id bigint AUTO_INCREMENT, topic text, message_key varchar(99), "
+        "body text, created_at datetime DEFAULT now(), sent_at datetime, KEY plain (id))",
+    )
+    outbox.configure_for(log=True, delete_after_ms=0)
+    refused = outbox.bridge.end_of_call("init")
+    assert (refused.code, "has no primary key" in refused.err) == (3, True), refused
+    outbox.sql("CREATE UNIQUE INDEX `by id` ON outbox (id)")
+    outbox.bridge.call("init")
+    outbox.add("a", "b")
+    assert left_by_clean_up(outbox) == []
+
+
+@pytest.mark.stores
+@pytest.mark.parametrize("outbox", ["mysql"], indirect=True)
+def test_on_mysql_the_clean_up_waits_for_no_row_while_it_holds_another(outbox):
+    """Such a wait is half of a deadlock, which the server may end by failing the application."""
+    outbox.configure_for(log=True, delete_after_ms=0)
+    outbox.bridge.call("init")
+    outbox.add(*"abcdef")
+    waits = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_waits'"
+    with table_of(outbox) as table, closing(outbox.engine.connect()) as writer:
+        rows = list(table.old_rows(10))
+        writer.execute(text("UPDATE outbox SET sent_at = now() WHERE id = 5"))
+        before = outbox.sql(waits)
+        assert table.delete(rows) is None
+        assert outbox.sql(waits) == before
+        writer.commit()
+        assert table.delete(rows) == 6

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.shared.named_sql import named_statements
 
-__all__ = ["BINARY_TYPES", "INTEGER_TYPES", "MysqlColumn", "columns", "engine_of", "unique_keys"]
+__all__ = ["BINARY_TYPES", "INTEGER_TYPES", "MysqlColumn", "columns", "engine_of", "key_index", "unique_keys"]
 
 INTEGER_TYPES = frozenset({"tinyint", "smallint", "mediumint", "int", "bigint"})
 BINARY_TYPES = frozenset({"binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"})
@@ -86,10 +86,25 @@ def engine_of(session: MysqlSession, table: str) -> str | None:
 
 def unique_keys(session: MysqlSession, table: str) -> list[set[str]]:
     """Return the columns of each unique key of a table, in lower case."""
+    return list(_unique_indexes(session, table).values())
+
+
+def key_index(session: MysqlSession, table: str, found: Mapping[str, MysqlColumn]) -> str | None:
+    """Return the name of the index on the columns that are `is_primary`; None without any.
+
+    Without a primary key, the server uses the first unique key on required columns, and calls its
+    columns primary too. That index keeps its own name.
+    """
+    primary = {name.lower() for name, column in found.items() if column.is_primary}
+    names = [name for name, key in _unique_indexes(session, table).items() if key == primary]
+    return "PRIMARY" if "PRIMARY" in names else min(names, default=None)
+
+
+def _unique_indexes(session: MysqlSession, table: str) -> dict[str, set[str]]:
     keys: dict[str, set[str]] = {}
     for index, column in session.rows(_statement("unique_keys"), {"table": table}):
         keys.setdefault(index, set()).add(str(column).lower())
-    return list(keys.values())
+    return keys
 
 
 def _statement(name: str) -> str:

@@ -18,7 +18,7 @@ from bridge.core.model.positions import BinlogPosition, GapsPosition, Position
 from bridge.core.model.rows import JournalRow
 from bridge.drivers.failures import DeadlockError
 from bridge.errors import BridgeError, SetupError
-from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns, engine_of
+from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns, engine_of, key_index
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation
@@ -41,11 +41,21 @@ from bridge.journals.shared.outbox_table import (
 from bridge.journals.shared.rows.mapper import distinct_tags
 from bridge.journals.shared.rows.raw import SIZE, TEXTS, RawRow
 
-__all__ = ["MysqlOutboxTable"]
+__all__ = ["MysqlOutboxTable", "no_primary_key"]
 
 _FILE = "outbox_table"
+_DELETIONS = ("delete_logged_rows", "delete_copied_rows")
 _STATEMENT_BYTES = 524_288
 _SENT_KEY = fragment("event_key", event_id="sent.event_id", id="sent.id", digest="sent.digest")
+
+
+def no_primary_key(table: str) -> SetupError:
+    """Return the error for a table that cannot be cleaned up."""
+    return SetupError(
+        f"table {table} has no primary key, so deleting a row would lock all others",
+        "add one, or remove `delete_after_ms`",
+        code="journal-unfit",
+    )
 
 
 def _reader(table: MysqlTable) -> dict[str, object]:
@@ -227,11 +237,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         found = columns(session, table)
         row = self._row(found)
         if not (primary := [row.column(name) for name, one in found.items() if one.is_primary]):
-            raise SetupError(
-                f"table {table} has no primary key, so deleting a row would lock all others",
-                "add one, or remove `delete_after_ms`",
-                code="journal-unfit",
-            )
+            raise no_primary_key(table)
         parts = {
             "journal_table": quoted(table),
             "primary_key": ", ".join(primary),
@@ -247,8 +253,17 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "is_old": self._is_old(row),
             "collation": exact_collation(session),
         }
+        if name in _DELETIONS:
+            parts["deleted_from"] = self._deleted_from(found, parts)
         number = load(_FILE, "backfill_number" if self._reads_log else "copied_number")
         return load(_FILE, name).format(number=number.format(**parts), **parts)
+
+    def _deleted_from(self, found: Mapping[str, MysqlColumn], parts: Mapping[str, str]) -> str:
+        session = self._connected()
+        index = key_index(session, self._table.table, found) or "PRIMARY"
+        locked = (f"locked.{quoted(name)}" for name, column in found.items() if column.is_primary)
+        source = load(_FILE, "table_by_key" if session.is_mariadb else "table_locked_first")
+        return source.format(key_index=quoted(index), locked_key=", ".join(locked), **parts)
 
     def _is_old(self, row: RowExpressions) -> str:
         """A row without a time is never old, unless any age will do."""

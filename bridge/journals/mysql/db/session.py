@@ -52,7 +52,7 @@ _SETTINGS = (
 
 _UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger
 _READ_ONLY = frozenset({1290, 1792, 1836})
-_BUSY = frozenset({1205, 1317, 1969, 3024})
+_BUSY = frozenset({1205, 1317, 1969, 3024, 3572})
 _ROW_REFUSED = frozenset({1217, 1451, 1644})  # by a foreign key, or a trigger's SIGNAL
 _TOO_DEEP = 3157
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file

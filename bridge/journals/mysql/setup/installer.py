@@ -9,6 +9,8 @@ from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.required_columns import has_unique_key
+from bridge.journals.mysql.db.catalog import columns, key_index
+from bridge.journals.mysql.db.outbox_table import no_primary_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
@@ -170,6 +172,9 @@ class MysqlInstaller(Installer):
         table = self._table
         refuse(check_primary(session))
         refuse(preconditions(session, table))
+        found = columns(session, table.table)
+        if table.delete_after_ms is not None and not key_index(session, table.table, found):
+            raise no_primary_key(table.table)
         refuse(check_dump(session, self._url, table) if table.reader else ())
         # Only a warning: the relay may be another user, who is granted its privileges by hand.
         if not relay_role:

@@ -4,16 +4,28 @@
 
 -- name: delete_logged_rows
 -- Only this statement and the next delete the application's rows. The digest distinguishes a listed row
--- from one that has got its primary key since.
-DELETE raw FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
+-- from one that has got its primary key since. {deleted_from} is one of the two statements after these.
+DELETE raw FROM {deleted_from}
 WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
 
 -- name: delete_copied_rows
 -- The trigger does not copy a row that repeats a digest, and records {repeat_key}. Such a row stays.
-DELETE raw FROM {journal_table} AS raw FORCE INDEX (PRIMARY)
+DELETE raw FROM {deleted_from}
 WHERE ({primary_key}) IN %(primary_keys)s AND {key} IN %(keys)s
   AND ({is_sent}
        OR (SELECT TRUE FROM bridge_keys AS repeated WHERE repeated.event_key = {repeat_key} LIMIT 1) IS NULL)
+
+-- name: table_by_key
+-- MariaDB fails at once at a locked row, because `no_lock_wait` allows no wait.
+{journal_table} AS raw FORCE INDEX ({key_index})
+
+-- name: table_locked_first
+-- MySQL would wait for a locked row while it holds the others. If the application then needs one of those,
+-- the server may end the deadlock by rolling back the application. So all rows are locked first, without a
+-- wait. LIMIT keeps that a step of its own.
+(SELECT {primary_key} FROM {journal_table} AS raw FORCE INDEX ({key_index})
+ WHERE ({primary_key}) IN %(primary_keys)s LIMIT 1000000 FOR UPDATE NOWAIT) AS locked
+STRAIGHT_JOIN {journal_table} AS raw FORCE INDEX ({key_index}) ON ({primary_key}) = ({locked_key})
 
 -- name: marks
 SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
