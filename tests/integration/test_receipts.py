@@ -13,9 +13,9 @@ from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.ops.context import JournalContext
 from bridge.relay.process.table_cleaner import DELETED_ROWS
 from tests.hostile.relays import Relay
-from tests.integration.cleaning import cleaner_of, table_of
+from tests.integration.cleaning import cleaner_of, left_by_clean_up, table_of
 from tests.integration.outbox_stage import OutboxStage
-from tests.integration.poller import DATABASES, url_of
+from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.services.ports import reserve_port
 from tests.waiting import wait_until
 
@@ -86,13 +86,32 @@ def test_a_backlogs_receipts_share_rows_until_the_clean_up_splits_them(stage):
     rows = (f"('{stage.new_id()}', 'order', 'k{n}', 'T', '{n}')" for n in range(2_500))
     stage.sql(f"INSERT INTO outbox VALUES {', '.join(rows)}")
     stage.drain()
-    assert len(stage.sql(f"SELECT 1 FROM {before}")) < 400
+    assert len(stage.sql(f"SELECT 1 FROM {before}")) < 450
     with table_of(stage) as table:
         cleaner = cleaner_of(stage, table)
-        for _ in range(2):  # each splits about 2,000
+        for _ in range(2):  # each splits 3,000 or more
             cleaner.step()
     assert len(stage.sql(f"SELECT 1 FROM {before}")) == 2_500
     _assert_receipts_equal_records(stage, 2_500)
+
+
+def test_the_receipts_of_kept_rows_stay_bundled_until_these_are_due(stage):
+    outbox = PolledOutbox(stage.bridge.config.parent, stage.url, stage.servers, stage.app)
+    outbox.configure_for(log=True, delete_after_ms=86_400_000, records={"timestamp": "publish"})
+    outbox.bridge.call("init")
+    entries = "SELECT persistence_id FROM " + "bridge_public_outbox." * stage.is_postgres
+    insert = (
+        "INSERT INTO outbox (topic, message_key, body, created_at) "
+        "VALUES (:topic, :key, '{{}}', now() + INTERVAL '{}' HOUR)"
+    )
+    for key, hours in (("due", -25), ("young", -23), ("future", 3)):
+        outbox.sql(insert.format(hours), topic=outbox.topic, key=key)
+        outbox.drain()
+    assert left_by_clean_up(outbox) == ["future", "young"]
+    assert [entry[:5] for (entry,) in outbox.sql(f"{entries}bridge_before")] == ["reads"] * 3
+
+    outbox.configure_for(log=True, delete_after_ms=0, records={"timestamp": "publish"})
+    assert left_by_clean_up(outbox) == []
 
 
 def test_a_relay_that_is_killed_before_its_receipts_has_not_committed(stage):

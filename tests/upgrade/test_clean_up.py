@@ -1,5 +1,8 @@
-"""The clean-up goes on from the state of 0.4.0, whose receipts have no numbers."""
+"""The clean-up goes on from the receipts of earlier releases; those of 0.4.0 have no numbers."""
 
+import os
+import subprocess
+import sys
 from functools import partial
 
 import pytest
@@ -8,6 +11,7 @@ from tests.integration.cleaning import left_by_clean_up, table_of
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
 from tests.upgrade.releases import run_released
+from tests.waiting import wait_until
 
 
 @pytest.mark.sampled
@@ -56,3 +60,31 @@ def test_bundled_receipts_outlast_a_rollback(request, released, tmp_path, kafka,
     with table_of(stage) as table:
         assert table.split_bundles()
         assert [len(row.numbers) for row in table.old_rows(2_000)] == [1] * 1_001
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("released", ["1.0.0"], indirect=True)
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_1_0_0_and_this_release_delete_on_each_others_receipts(
+    request, released, tmp_path, kafka, app, product
+):
+    outbox = PolledOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
+    old, other = partial(run_released, released, outbox.bridge), f"{outbox.topic}.billing"
+    outbox.configure_for(log=True, delete_after_ms=86_400_000, topics={"exclude": [other]})
+    old("init")
+    outbox.add("read by 1.0.0")
+    old("relay", "--until-caught-up")
+    outbox.add("read now")
+    outbox.add("left out", topic=other)
+    outbox.drain()
+    outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key = 'read by 1.0.0'")
+    assert left_by_clean_up(outbox) == ["left out", "read now"]
+
+    outbox.configure_for(log=True, delete_after_ms=0, topics={"exclude": [other]})
+    command = [sys.executable, "-m", "bridge", "-c", str(outbox.bridge.config), "relay"]
+    with subprocess.Popen(command, cwd=released, env={"PATH": os.environ["PATH"]}) as relay:
+        try:
+            wait_until(lambda: outbox.keys_in_table() == ["left out"], 90, "1.0.0 has cleaned up")
+        finally:
+            relay.terminate()
+    assert set(outbox.written) - set(outbox.consumed()) == {"left out"}

@@ -107,7 +107,7 @@ class OutboxTable(Protocol):
         """Return a call that records the numbers of a log's events. Any thread may prepare it."""
 
     def split_bundles(self) -> bool:
-        """Make some of a backlog's receipts visible; return False if all were already."""
+        """Make some bundled receipts of old rows visible; return False if all were already."""
 
     def delete_receipts(self, keys: Sequence[str]) -> None:
         """Delete what `bridge_before` has for these digests; a trigger has nothing there."""

@@ -9,9 +9,14 @@ released. The number column is `first_nr` on PostgreSQL, and `sequence_nr` on My
     receipt             read:DIGEST              minus its sequence number
     receipt of 0.4.0    read:DIGEST              minus the hour of the read, counted from 1970
     receipt of `verify` read:DIGEST              minus the Unix time in seconds
-    bundle of receipts  reads N DIGEST DIGEST …  minus N, the first of consecutive numbers
+    bundle of receipts  readsT N DIGEST DIGEST … minus N, the first of consecutive numbers
 
 The prefix keeps a backfill from joining a receipt, and the sign keeps it from counting one.
+
+A digest is random, so each receipt goes to another page of the index. Beside a week of receipts,
+nearly each one would make the database write a whole page to its log. So the relay appends bundles,
+and the clean-up splits them only when their rows are due. T, the earliest time of those rows in
+seconds since 1970, sorts them for that. A bundle without T, as all of 1.0.0 are, is due at once.
 """
 
 import json
@@ -57,8 +62,16 @@ EVENT_ROWS: Final = 200
 
 RECEIPT_PREFIX: Final = "read:"
 
+_BUNDLE_PREFIX: Final = "reads"
+
 _BUNDLED_FROM: Final = 1_000
 """The receipts of so large a page share rows, which the clean-up splits after the backlog."""
+
+_BUNDLED_FROM_AGE_MS: Final = 60_000
+"""Rows that are deleted sooner keep the index small, so a bundle would only add a step."""
+
+_MAX_SECONDS: Final = 10**10 - 1
+"""The times of bundles are below this, so that ten digits sort them."""
 
 _MAX_HOUR: Final = 10_000_000
 """Separates the hours of 0.4.0 from the later numbers, which are times in seconds or more."""
@@ -165,13 +178,21 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         ids = [dict(event.metadata).get(self._id_header, "") for event in events]
         if not "".join(ids).isprintable():  # a bad id must not fail the others' receipts
             ids = [_UNSENDABLE.sub("?", one) for one in ids]
-        keys, numbers, payloads, *_ = zip(*events, strict=True)
-        is_bundled = numbers[-1] - numbers[0] + 1 == len(numbers) >= _BUNDLED_FROM
+        keys, numbers, payloads, _, times_ms, *_ = zip(*events, strict=True)
         encoded = self._encode(ids, keys, payloads, numbers)
-        return partial(self._add, "add_bundles" if is_bundled else "add_receipts", encoded)
+        is_kept = self._age_ms >= _BUNDLED_FROM_AGE_MS
+        is_consecutive = numbers[-1] - numbers[0] + 1 == len(numbers)
+        if not (is_consecutive and (is_kept or len(numbers) >= _BUNDLED_FROM)):
+            return partial(self._add, "add_receipts", encoded, "")
+        earliest_s = min(max(0, min(times_ms) // 1_000), _MAX_SECONDS - 1)
+        prefix = f"{_BUNDLE_PREFIX}{earliest_s:010}" if is_kept else _BUNDLE_PREFIX
+        return partial(self._add, "add_bundles", encoded, prefix)
 
     def split_bundles(self) -> bool:
-        entries = [entry for (entry,) in self._rows("bundles")] if self._reads_log else []
+        # A bundle's time is rounded down, and the bound is exclusive. Without an age, all are due.
+        ahead_s = 2 - self._age_ms // 1_000 if self._age_ms else _MAX_SECONDS
+        due = self._rows("bundles", ahead_s=ahead_s, max_s=_MAX_SECONDS) if self._reads_log else []
+        entries = [entry for (entry,) in due]
         receipts: list[tuple[int, str]] = []
         for _prefix, first, *keys in map(str.split, entries):
             receipts += enumerate(keys, start=int(first))
@@ -201,8 +222,12 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         """Encode the event ids, persistence ids, payloads and numbers of events for `_add`."""
 
     @abstractmethod
-    def _add(self, name: str, encoded: Any) -> None:
-        """Execute a statement that adds receipts. Only warn if the role is not allowed to."""
+    def _add(self, name: str, encoded: Any, prefix: str) -> None:
+        """Execute a statement that adds receipts. Only warn if the role is not allowed to.
+
+        Args:
+            prefix: the first word of each bundle.
+        """
 
     @abstractmethod
     def _delete_entries(self, entries: Sequence[str]) -> None:

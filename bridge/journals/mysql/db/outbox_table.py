@@ -198,12 +198,12 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         digests = [None if data is None else sha256(data).hexdigest() for data in payloads]
         return list(_encoded(list(zip(event_ids, ids, digests, numbers, strict=True))))
 
-    def _add(self, name: str, encoded: list[str]) -> None:
+    def _add(self, name: str, encoded: list[str], prefix: str) -> None:
         try:
             for events in encoded:
                 sent = load(_FILE, "sent").format(events=events)
                 statement = load(_FILE, name).format(sent_key=_SENT_KEY, sent=sent)
-                self._connected().rows(statement, _reader(self._table))
+                self._connected().rows(statement, _reader(self._table) | {"prefix": prefix})
         except BridgeError as e:
             if e.code != "database-privilege":
                 raise

@@ -124,16 +124,20 @@ INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
 SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, HEX({sent_key})), -sent.number FROM {sent} AS sent
 
 -- name: add_bundles
--- Seven digests fill the column. LIMIT computes them before the sort.
+-- Six digests fill the column. LIMIT computes them before the sort.
 INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)
 SELECT %(app)s, %(journal)s,
-       CONCAT_WS(' ', 'reads', MIN(number), GROUP_CONCAT(HEX(event_key) ORDER BY number SEPARATOR ' ')),
+       CONCAT_WS(' ', %(prefix)s, MIN(number), GROUP_CONCAT(HEX(event_key) ORDER BY number SEPARATOR ' ')),
        -MIN(number)
-FROM (SELECT number, {sent_key} AS event_key FROM {sent} AS sent LIMIT 1000000) AS keyed GROUP BY number DIV 7
+FROM (SELECT number, {sent_key} AS event_key FROM {sent} AS sent LIMIT 1000000) AS keyed GROUP BY number DIV 6
 
 -- name: bundles
+-- Those that are due by the database's clock, which also decides the age of the rows.
 SELECT persistence_id FROM bridge_before
-WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > 'reads' AND sequence_nr < 0 LIMIT 300
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > 'reads' AND sequence_nr < 0
+  AND persistence_id < CONCAT('reads', LPAD(LEAST(UNIX_TIMESTAMP() + %(ahead_s)s, %(max_s)s), 10, '0'))
+                       COLLATE {collation}
+LIMIT 500
 
 -- name: add_receipts_by_key
 INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)

@@ -192,10 +192,11 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "numbers": "{" + ",".join(map(str, numbers)) + "}",
         }
 
-    def _add(self, name: str, encoded: dict[str, object]) -> None:
+    def _add(self, name: str, encoded: dict[str, object], prefix: str) -> None:
+        params = encoded | {"prefix": prefix}
         with database_errors(f"storing the receipts of {self._table.display_name}"):
             try:
-                self._connected().execute(self._add_statements[name], encoded, prepare=True)
+                self._connected().execute(self._add_statements[name], params, prepare=True)
             except (errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction) as e:
                 warn_of_no_receipts(self._table.display_name, e.diag.message_primary or "")
 

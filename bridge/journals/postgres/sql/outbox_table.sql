@@ -119,14 +119,18 @@ ON CONFLICT DO NOTHING
 
 -- name: add_bundles
 INSERT INTO {before}
-SELECT {app}, {reader}, concat_ws(' ', 'reads', min(number), string_agg(digest, ' ' ORDER BY number)),
+SELECT {app}, {reader},
+       concat_ws(' ', %(prefix)s::text, min(number), string_agg(digest, ' ' ORDER BY number)),
        -min(number), -min(number)
 FROM {sent} AS sent GROUP BY number / 50 ON CONFLICT DO NOTHING
 
 -- name: bundles
+-- Those that are due by the database's clock, which also decides the age of the rows.
 SELECT persistence_id FROM {before}
 WHERE app = {app} AND journal = {reader} AND persistence_id > 'reads' AND first_nr < 0
-ORDER BY persistence_id LIMIT 40
+  AND persistence_id < (SELECT 'reads' || lpad(least(extract(epoch FROM now())::bigint + %(ahead_s)s,
+                                                     %(max_s)s)::text, 10, '0'))
+ORDER BY persistence_id LIMIT 100
 
 -- name: add_receipts_by_key
 INSERT INTO {before}
