@@ -172,6 +172,7 @@ class KafkaShardFactory:
         self._internal: tuple[TopicFacts, TopicFacts] | None = None
         self._heads: HeadRecords | None = None
         self._readers: dict[int, PrefetchingJournal] = {}
+        self._drivers: dict[int, RelayDriver] = {}
         self._standbys: dict[int, Standby] = {}
         self._probed: Inbox[tuple[Exception] | tuple[()]] = runtime.inbox()
 
@@ -239,6 +240,12 @@ class KafkaShardFactory:
         """Return whether a shard of this process has yet to reach the journal's end."""
         return any(reader.has_backlog for reader in self._readers.copy().values())
 
+    def request_commits(self) -> None:
+        """Make each shard of this process commit its cursor soon, even if it is idle."""
+        for driver in self._drivers.copy().values():
+            if not driver.released:
+                driver.request_commit()
+
     def driver(self, shard: int) -> RelayDriver:
         config, journal, runtime = self._config, self._journal, self._runtime
         output, settings = self._output(shard), self._settings(shard)
@@ -268,7 +275,9 @@ class KafkaShardFactory:
             config.journals[journal].connection_url,
             settings.start_limit_ms if self._role.until_caught_up else math.inf,
         )
-        return RelayDriver(machine, reader, publisher, runtime, shard, self._observer, outages)
+        driver = RelayDriver(machine, reader, publisher, runtime, shard, self._observer, outages)
+        self._drivers[shard] = driver
+        return driver
 
     @property
     def _source(self) -> str:

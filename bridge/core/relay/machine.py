@@ -168,7 +168,7 @@ class RelayMachine(Generic[R]):
         batch_bytes: the first producer's limit for a record batch.
 
     Attributes:
-        must_commit: set by the driver while it has records that wait for a transaction. The next
+        must_commit: set by the driver while records or a clean-up wait for a transaction. The next
             poll then leads to one, even without rows.
     """
 

@@ -36,6 +36,7 @@ POLL_MS = 1_000.0
 GIVE_WAY_MS = 60_000.0
 """How long it rests during a backlog. If that lasts longer, the table must not grow unchecked."""
 
+_HURRIED_POLL_MS = 250.0
 _BACKLOG_POLL_MS = 100.0
 _SPLIT_PAUSE_MS = 10.0
 
@@ -92,6 +93,7 @@ class TableCleaner(PurgerThread):
         observe: receives the report after each step, with the rows that the step has deleted.
         has_backlog: returns whether the process is busy with publishing.
         starts_now: the journal has ``start: now``, so rows without proof are to be expected.
+        request_commits: makes this process's idle shards move their cursors.
     """
 
     def __init__(
@@ -103,12 +105,14 @@ class TableCleaner(PurgerThread):
         has_backlog: Callable[[], bool] = lambda: False,
         *,
         starts_now: bool = False,
+        request_commits: Callable[[], None] = lambda: None,
     ) -> None:
         super().__init__("bridge-clean-up", runtime)
         self._open = open_table
         self._read_proof = read_proof
         self._observe = observe
         self._has_backlog = has_backlog
+        self._request_commits = request_commits
         self._rested_ms = 0.0
         self._log_unproven = _log.info if starts_now else _log.warning
         self._table: OutboxTable | None = None
@@ -185,7 +189,14 @@ class TableCleaner(PurgerThread):
         if not count and self._runtime.clock_ms() < self._orphans_due_ms:
             return self._succeed(listing, has_deleted=False)
         self._waiting = listing, table.head([*listing.proven, *listing.unproven])
-        return POLL_MS
+        return self._pause_for_cursors(listing)
+
+    def _pause_for_cursors(self, listing: _Listing) -> float:
+        """An idle shard commits only every 10 s, which is too slow while more rows are due."""
+        if listing.is_complete:
+            return POLL_MS
+        self._request_commits()
+        return _HURRIED_POLL_MS
 
     def _why_kept(self, row: OldRow) -> KeptBecause | None:
         why = self._proof.why_kept(row) if self._proof else "unproven"
@@ -198,7 +209,7 @@ class TableCleaner(PurgerThread):
             return PERIOD_MS
         cursor, self._proof = found
         if not has_passed(cursor.position, head):
-            return POLL_MS
+            return self._pause_for_cursors(listing)
         while table.split_bundles():
             self._runtime.pause(_SPLIT_PAUSE_MS)
             self._give_way()

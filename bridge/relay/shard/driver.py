@@ -99,6 +99,7 @@ class RelayDriver:
         self._clock_ms = runtime.clock_ms
         self._inbox: Inbox[Message] = runtime.inbox()
         self._stopping = False
+        self._commit_requested = False
         self.released = False
         self._began_ms = self._turn_ms = self._clock_ms()
         self._thread: _ReaderThread | None = None
@@ -113,6 +114,11 @@ class RelayDriver:
         """Request a clean stop; safe in a signal handler and from any thread."""
         self._stopping = True
         self._publisher.hurry()
+        self._inbox.put(())
+
+    def request_commit(self) -> None:
+        """Commit the cursor after the next poll, even without rows; safe from any thread."""
+        self._commit_requested = True
         self._inbox.put(())
 
     @property
@@ -162,7 +168,7 @@ class RelayDriver:
         while True:
             self._take_outcomes(wait_ms=0)
             self._turn_ms = self._clock_ms()
-            self._machine.must_commit = self._publisher.losses.are_pending
+            self._machine.must_commit = self._publisher.losses.are_pending or self._commit_requested
             if self._stopping:
                 self._machine.stop(self._turn_ms)
             if self._reader_waits and not self._machine.log_wait_ms(self._turn_ms):
@@ -235,6 +241,7 @@ class RelayDriver:
             case _, Attached():
                 self._log.info("attached", position=str(outcome.position))
             case Publish(), Published():
+                self._commit_requested = False
                 self._observer.committed(self._commit_of(effect, outcome, took_ms))
                 self._report_switch_over(outcome.cursor.identity.timeline)
                 self._report_dropped()

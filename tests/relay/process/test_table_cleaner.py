@@ -295,3 +295,12 @@ def test_it_gives_way_to_a_backlog_but_not_for_ever(backlog_ms, rested_ms):
     stage = _Stage([_row(1)], has_backlog=lambda: sum(pauses) < backlog_ms)
     stage.clock.pause = pauses.append
     assert (stage.rounds(), sum(pauses)) == ([], rested_ms)
+
+
+@pytest.mark.parametrize(("rows", "requests"), [(2, 0), (4, 2)])
+def test_idle_cursors_are_hurried_only_while_more_rows_are_due(monkeypatch, rows, requests):
+    monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 3)
+    made = []
+    stage = _Stage([_row(n) for n in range(1, rows + 1)], request_commits=lambda: made.append(1))
+    stage.table.lsn = 5
+    assert (len(stage.rounds()), len(made)) == (rows, requests)
