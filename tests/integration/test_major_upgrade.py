@@ -9,6 +9,8 @@ from sqlalchemy import make_url
 from sqlalchemy.exc import IntegrityError
 
 from tests.hostile.relays import Relay
+from tests.integration.cleaning import left_by_clean_up
+from tests.integration.poller import PolledOutbox
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.standby import primary_server, upgraded
 from tests.services.conda import CondaPackage
@@ -187,6 +189,23 @@ def test_a_seal_needs_every_event_published_and_can_be_called_off(stage):
         stage.bridge.call("resume")
         wait_until(lambda: stage.values() == {"a": [1, 2, 3]}, 60, "the relay goes on")
         relay.check_alive()
+
+
+def test_the_clean_up_keeps_its_proof_through_two_seals(tmp_path, database_url, kafka, app):
+    outbox = PolledOutbox(tmp_path, database_url, kafka.bootstrap_servers, app)
+    outbox.configure_for(log=True, delete_after_ms=86_400_000)
+    outbox.add("backfill")
+    outbox.bridge.call("init")
+    for key in ("first", "second"):
+        outbox.add(key, f"changed after {key}")
+        outbox.drain()
+        outbox.sql("UPDATE outbox SET body = 'other' WHERE message_key LIKE 'changed%'")
+        outbox.bridge.call(*_SEAL)
+        outbox.bridge.call("init")
+        outbox.bridge.call(*_REANCHOR)
+    outbox.configure_for(log=True, delete_after_ms=0)
+    assert left_by_clean_up(outbox) == ["changed after first", "changed after second"]
+    assert outbox.consumed() == outbox.written
 
 
 def test_a_row_that_commits_while_the_seal_waits_for_its_lock_undoes_the_seal(stage):

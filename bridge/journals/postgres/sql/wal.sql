@@ -301,6 +301,14 @@ DELETE FROM {before} WHERE app = {app} AND journal = {journal}
 -- Spares the receipts, whose numbers are negative.
 DELETE FROM {before} WHERE app = {app} AND journal = {journal} AND first_nr > 0
 
+-- name: backfill_to_receipts
+-- Only one of several rows with the same digest was published, so those get no receipt.
+INSERT INTO {before}
+SELECT app, journal, 'read:' || persistence_id, -first_nr, -first_nr FROM {before}
+WHERE app = {app} AND journal = {journal} AND first_nr BETWEEN 1 AND {last}
+  AND persistence_id IN (SELECT encode(event_key, 'hex') FROM {stored} AS journal GROUP BY 1 HAVING count(*) = 1)
+ON CONFLICT DO NOTHING
+
 -- name: forget_logged
 DELETE FROM {before} WHERE app = {app} AND journal = {journal} AND persistence_id = ANY ({keys}::text[])
 

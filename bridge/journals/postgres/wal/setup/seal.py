@@ -23,6 +23,7 @@ from bridge.journals.postgres.db.table_set import members_of
 from bridge.journals.postgres.setup.install_step import transaction
 from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.wal.setup.message_seal import Lockout
+from bridge.journals.postgres.wal.setup.seal_record import SealRecord, seal_record
 from bridge.journals.postgres.wal.setup.slot_creation import drop_slot
 from bridge.journals.postgres.wal.slot import SEALED_KEY, WalDatabase, damage, require_slot
 from bridge.journals.shared.factories import SqlTarget
@@ -31,21 +32,6 @@ from bridge.journals.shared.lock_retry import LockRetry
 __all__ = ["WalSeal"]
 
 _LABEL = "bridge install"
-
-
-@dataclass(frozen=True, slots=True)
-class _Record(JsonStateValue):
-    """The field names are a stored format.
-
-    Attributes:
-        began: identifies the slot that the cursors have read to its end.
-        last_numbers: the number of the last event, by each cursor's `_fingerprint`.
-        accepted: the roles that a `Lockout` may admit.
-    """
-
-    began: int
-    last_numbers: dict[str, int]
-    accepted: Sequence[str] = ()
 
 
 class _Constraints:
@@ -101,7 +87,7 @@ class WalSeal:
     ) -> None:
         fingerprints = set(map(_fingerprint, cursors))
         with self._connection() as database:
-            record = _record(database)
+            record = seal_record(database)
             if (
                 record is None
                 or record.last_numbers.keys() != fingerprints
@@ -119,13 +105,13 @@ class WalSeal:
                     guard.lift()
                     raise
                 _, slot = require_slot(database.conn, self._table)
-                record = _Record(slot.began, numbers, [*accepted])
+                record = SealRecord(slot.began, numbers, [*accepted])
                 database.write_state(SEALED_KEY, record.text)
             drop_slot(database)
 
     def new_positions(self, cursors: Sequence[Cursor]) -> Mapping[int, Position] | None:
         with self._connection() as database:
-            if (record := _record(database)) is None:
+            if (record := seal_record(database)) is None:
                 return None
             _, slot = require_slot(database.conn, self._table)
             if damage(slot, database.slot_status()) is not None:
@@ -153,13 +139,13 @@ class WalSeal:
 
     def accepted(self) -> Sequence[str]:
         with self._connection() as database:
-            record = _record(database)
+            record = seal_record(database)
         return record.accepted if record and self._table.message_prefix else ()
 
     def lift(self) -> bool:
         with self._connection() as database:
             was_sealed = self._guard(database, ()).lift()
-            if _record(database) is not None:
+            if seal_record(database) is not None:
                 database.write_state(SEALED_KEY, "")
             return was_sealed
 
@@ -176,11 +162,6 @@ class WalSeal:
         ):
             self._table = located(conn, self._table)
             yield require_slot(conn, self._table)[0]
-
-
-def _record(database: WalDatabase) -> _Record | None:
-    text = database.read_state(SEALED_KEY)
-    return _Record.parse(text) if text else None
 
 
 def _fingerprint(cursor: Cursor) -> str:

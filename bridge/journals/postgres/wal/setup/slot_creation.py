@@ -23,6 +23,7 @@ from bridge.journals.postgres.wal.publication.table_watch import partitions_entr
 from bridge.journals.postgres.wal.publication.undone_changes import VERSIONS_KEY, versions_entry
 from bridge.journals.postgres.wal.publication.unlisted_tables import record_unlisted
 from bridge.journals.postgres.wal.setup.message_seal import lockout_statement
+from bridge.journals.postgres.wal.setup.seal_record import seal_record
 from bridge.journals.postgres.wal.slot import PUBLICATION_KEY, Slot, WalDatabase, require_slot
 from bridge.journals.postgres.wal.stream.backlog import pending_digests, pending_rows
 from bridge.journals.postgres.wal.stream.connection import NoPublicationError
@@ -204,13 +205,28 @@ def _note_before(database: WalDatabase, snapshot: str, start: str) -> Numbering 
     database.execute("begin_as_of")
     database.execute("as_of", snapshot=sql.Literal(snapshot))
     _await_commits(database)
-    for statement in ("unfiltered", "forget_before"):
-        database.execute(statement)
+    database.execute("unfiltered")
+    _forget_before(database)
     numbering = _number_before(database, start) if database.table.numbers_events else None
     if numbering is None:
         database.execute("note_before")
     database.conn.execute("COMMIT")
     return numbering
+
+
+def _forget_before(database: WalDatabase) -> None:
+    """Empty the list. A sealed journal's cursors go on counting, so its receipts stay valid.
+
+    So do the numbers of its first backfill. They become receipts, because the new list replaces
+    them with numbers that no cursor will pass.
+    """
+    sealed = seal_record(database)
+    if sealed is None or database.table.delete_after_ms is None:
+        database.execute("forget_before")
+        return
+    last = sql.Literal(min(sealed.last_numbers.values()))
+    database.execute("backfill_to_receipts", last=last, stored=stored_source(database.table))
+    database.execute("forget_backfill")
 
 
 def _number_before(database: WalDatabase, start: str) -> Numbering:
