@@ -87,6 +87,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="BridgeCleanUpStopped", journal="stopped"}', value: 1}
 
+  - name: unproven rows fire after an hour if they are many, and other kept rows never do
+    interval: 1m
+    input_series:
+      - {series: 'bridge_clean_up_kept_rows{job="journal-bridge", journal="many", reason="unproven"}', values: 1000x70}
+      - {series: 'bridge_clean_up_kept_rows{job="journal-bridge", journal="few", reason="unproven"}', values: 999x70}
+      - {series: 'bridge_clean_up_kept_rows{job="journal-bridge", journal="few", reason="filtered"}', values: 5000x70}
+      - {series: 'bridge_leader{job="journal-bridge", journal="many", shard="0"}', values: 1x70}
+      - {series: 'bridge_leader{job="journal-bridge", journal="few", shard="0"}', values: 1x70}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 59m
+        exp_samples: []
+      - expr: count by (alertname, journal) (ALERTS{alertstate="firing"})
+        eval_time: 63m
+        exp_samples:
+          - {labels: '{alertname="BridgeUnprovenRows", journal="many"}', value: 1}
+
   - name: lost events fire for a day, also from a process that has started since
     interval: 1m
     input_series:

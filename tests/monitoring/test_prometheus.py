@@ -37,11 +37,12 @@ _ACTOR_TS = (
 
 @contextmanager
 def _prometheus(folder, targets):
-    """Yield a function that runs a query. The rules do not wait, and look back for seconds."""
-    rules = [
-        {**rule, "for": "0s", "expr": rule["expr"].replace("offset 10m", "offset 3s")}
-        for rule in alert_rules()
-    ]
+    """Yield a function that runs a query. The rules do not wait, and their limits are low."""
+
+    def quick(expression):
+        return expression.replace("offset 10m", "offset 3s").replace(">= 1000", ">= 1")
+
+    rules = [{**rule, "for": "0s", "expr": quick(rule["expr"])} for rule in alert_rules()]
     scrape = {"targets": [f"127.0.0.1:{one.port}" for one in targets]}
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -141,7 +142,8 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         billing = stack.enter_context(psycopg.connect(billing_url, autocommit=True))
         billing.execute(_ACTOR_TS)
         second = _second_journal(stage, billing_url, tmp_path)
-        third = _outbox_with_a_changed_row(stage, postgres.create_database(), tmp_path / "mail")
+        mail_url = postgres.create_database()
+        third = _outbox_with_a_changed_row(stage, mail_url, tmp_path / "mail")
         processes = [
             stack.enter_context(served(stage.bridge, "orders-relay")),
             stack.enter_context(served(second, "billing-relay", bypassed_interval_ms=500)),
@@ -161,6 +163,8 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         wait_until(lambda: query("count(up == 1) == 5"), LIMIT_S, "all are scraped")
         wait_for_alerts("BridgeUnmatchedRows", "BridgeCleanUpStopped", journal="mail")
         assert query('bridge_bypassed_rows{journal="mail"} == 0')
+        with psycopg.connect(mail_url) as mail:  # so that a round ends, and counts the changed row
+            mail.execute("DROP PUBLICATION other")
         with standby_of(postgres):
             wait_for_alerts("BridgeSwitchoverUnsafe", journal="orders")
             [of_standbys] = [one for one in dashboard_queries() if "switchover_state" in one]
@@ -196,6 +200,7 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         wait_for_alerts(
             "BridgeNeedsOperator", "BridgeNoLeader", "BridgeLagGrowing", journal="billing"
         )
+        wait_for_alerts("BridgeUnprovenRows", journal="mail")
         _pause_and_record_a_loss(stage)
         wait_for_alerts("BridgePaused", "BridgeEventsLost", "BridgeLossReported", journal="orders")
         fired = query("count by (alertname) (max_over_time(ALERTS[10m]))")

@@ -124,6 +124,19 @@ groups:
           description: Its table grows. No event is lost or delayed. `bridge status` shows the cause.
           runbook: docs/operations/runbooks.md#bridgecleanupstopped
 
+      - alert: BridgeUnprovenRows
+        expr: |
+          max by (job, journal) (
+            bridge_clean_up_kept_rows{job="journal-bridge", reason="unproven"}
+          ) >= 1000
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The clean-up of journal {{ $labels.journal }} keeps {{ $value }} rows without proof.
+          description: Its table grows, and some of these rows may be in no topic.
+          runbook: docs/operations/runbooks.md#bridgeunprovenrows
+
       - alert: BridgeLateRecord
         # The second half finds a record from before the first scrape of a process.
         expr: |
