@@ -123,7 +123,13 @@ def _purger(
         )
         starts_now = config.journals[journal].start == "now"
         cleaner = TableCleaner(
-            table, proof, runtime, observer.cleaned, shards.has_backlog, starts_now=starts_now, request_commits=shards.request_commits
+            table,
+            proof,
+            runtime,
+            observer.cleaned,
+            shards.has_backlog,
+            starts_now=starts_now,
+            request_commits=shards.request_commits,
         )
         found.append(cleaner)
     return Purgers(found)

@@ -10,8 +10,8 @@ from sqlalchemy.exc import IntegrityError
 
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import left_by_clean_up
-from tests.integration.poller import PolledOutbox
 from tests.integration.outbox_stage import OutboxStage
+from tests.integration.poller import PolledOutbox
 from tests.integration.standby import primary_server, upgraded
 from tests.services.conda import CondaPackage
 from tests.waiting import wait_until

@@ -6,7 +6,15 @@ from dataclasses import dataclass
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.shared.named_sql import named_statements
 
-__all__ = ["BINARY_TYPES", "INTEGER_TYPES", "MysqlColumn", "columns", "engine_of", "key_index", "unique_keys"]
+__all__ = [
+    "BINARY_TYPES",
+    "INTEGER_TYPES",
+    "MysqlColumn",
+    "columns",
+    "engine_of",
+    "key_index",
+    "unique_keys",
+]
 
 INTEGER_TYPES = frozenset({"tinyint", "smallint", "mediumint", "int", "bigint"})
 BINARY_TYPES = frozenset({"binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"})

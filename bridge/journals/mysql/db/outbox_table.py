@@ -18,7 +18,13 @@ from bridge.core.model.positions import BinlogPosition, GapsPosition, Position
 from bridge.core.model.rows import JournalRow
 from bridge.drivers.failures import DeadlockError
 from bridge.errors import BridgeError, SetupError
-from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, columns, engine_of, key_index
+from bridge.journals.mysql.db.catalog import (
+    INTEGER_TYPES,
+    MysqlColumn,
+    columns,
+    engine_of,
+    key_index,
+)
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation

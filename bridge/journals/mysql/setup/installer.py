@@ -7,10 +7,9 @@ from contextlib import contextmanager
 from bridge.journals.mysql.binlog.setup.checks import check_dump, check_retention
 from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
-from bridge.journals.mysql.db.catalog import engine_of
-from bridge.journals.mysql.db.required_columns import has_unique_key
-from bridge.journals.mysql.db.catalog import columns, key_index
+from bridge.journals.mysql.db.catalog import columns, engine_of, key_index
 from bridge.journals.mysql.db.outbox_table import no_primary_key
+from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load

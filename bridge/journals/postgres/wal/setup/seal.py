@@ -6,7 +6,6 @@ the cursors. While both exist, these cursors have read everything.
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
 
 from psycopg import sql
 from psycopg.rows import TupleRow
@@ -15,7 +14,6 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import JournalTable
