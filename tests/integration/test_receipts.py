@@ -88,9 +88,7 @@ def test_a_backlogs_receipts_share_rows_until_the_clean_up_splits_them(stage):
     stage.drain()
     assert len(stage.sql(f"SELECT 1 FROM {before}")) < 450
     with table_of(stage) as table:
-        cleaner = cleaner_of(stage, table)
-        for _ in range(2):  # each splits 3,000 or more
-            cleaner.step()
+        cleaner_of(stage, table).step()
     assert len(stage.sql(f"SELECT 1 FROM {before}")) == 2_500
     _assert_receipts_equal_records(stage, 2_500)
 
@@ -110,6 +108,8 @@ def test_the_receipts_of_kept_rows_stay_bundled_until_these_are_due(stage):
     assert left_by_clean_up(outbox) == ["future", "young"]
     assert [entry[:5] for (entry,) in outbox.sql(f"{entries}bridge_before")] == ["reads"] * 3
 
+    outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key = 'young'")
+    assert left_by_clean_up(outbox) == ["future"]
     outbox.configure_for(log=True, delete_after_ms=0, records={"timestamp": "publish"})
     assert left_by_clean_up(outbox) == []
 

@@ -6,7 +6,7 @@ A trigger records each row's digest with its number. With a log, the relay store
 receipt in `bridge_before`, before its cursor passes the row. A row that bypassed both has none.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Set
 from typing import NamedTuple, Protocol
 
 from bridge.core.clean_up import OldRow
@@ -108,6 +108,9 @@ class OutboxTable(Protocol):
 
     def split_bundles(self) -> bool:
         """Make some bundled receipts of old rows visible; return False if all were already."""
+
+    def search_bundles(self, keys: Set[str]) -> Iterator[bool]:
+        """Split the bundles with these digests, due or not; yield for each page if it had one."""
 
     def delete_receipts(self, keys: Sequence[str]) -> None:
         """Delete what `bridge_before` has for these digests; a trigger has nothing there."""

@@ -22,7 +22,7 @@ seconds since 1970, sorts them for that. A bundle without T, as all of 1.0.0 are
 import json
 import re
 from abc import abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence, Set
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -69,6 +69,8 @@ _BUNDLED_FROM: Final = 1_000
 
 _BUNDLED_FROM_AGE_MS: Final = 60_000
 """Rows that are deleted sooner keep the index small, so a bundle would only add a step."""
+
+_PAGE_BUNDLES: Final = 500
 
 _MAX_SECONDS: Final = 10**10 - 1
 """The times of bundles are below this, so that ten digits sort them."""
@@ -191,8 +193,19 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
     def split_bundles(self) -> bool:
         # A bundle's time is rounded down, and the bound is exclusive. Without an age, all are due.
         ahead_s = 2 - self._age_ms // 1_000 if self._age_ms else _MAX_SECONDS
-        due = self._rows("bundles", ahead_s=ahead_s, max_s=_MAX_SECONDS) if self._reads_log else []
-        entries = [entry for (entry,) in due]
+        return self._split(self._bundles(_BUNDLE_PREFIX, ahead_s, _PAGE_BUNDLES))
+
+    def search_bundles(self, keys: Set[str]) -> Iterator[bool]:
+        after = _BUNDLE_PREFIX
+        while page := self._bundles(after, _MAX_SECONDS, _PAGE_BUNDLES):
+            yield self._split([entry for entry in page if not keys.isdisjoint(entry.split())])
+            after = page[-1]
+
+    def _bundles(self, after: str, ahead_s: int, limit: int) -> list[str]:
+        bounds = {"after": after, "ahead_s": ahead_s, "max_s": _MAX_SECONDS, "limit": limit}
+        return [entry for (entry,) in self._rows("bundles", **bounds)] if self._reads_log else []
+
+    def _split(self, entries: Sequence[str]) -> bool:
         receipts: list[tuple[int, str]] = []
         for _prefix, first, *keys in map(str.split, entries):
             receipts += enumerate(keys, start=int(first))

@@ -36,6 +36,7 @@ POLL_MS = 1_000.0
 GIVE_WAY_MS = 60_000.0
 """How long it rests during a backlog. If that lasts longer, the table must not grow unchecked."""
 
+_HURRIED_ROWS = 10_000
 _HURRIED_POLL_MS = 250.0
 _BACKLOG_POLL_MS = 100.0
 _SPLIT_PAUSE_MS = 10.0
@@ -50,6 +51,9 @@ _ORPHANS = 200_000
 
 _SCAN_PAUSE = 10
 """Without an index a listing scans the table, so the pause after it is so many times as long."""
+
+_SEARCH_PAUSE = 100
+"""The same for a search of all bundles."""
 
 _REPORT_MS = 60_000
 """How often a report is stored if only its time has changed."""
@@ -124,7 +128,7 @@ class TableCleaner(PurgerThread):
         self._scan_ms = 0.0
         self._refused: set[tuple[Any, ...]] = set()
         self._refusal: str | None = None
-        self._retry_due_ms = self._orphans_due_ms = 0.0
+        self._retry_due_ms = self._orphans_due_ms = self._search_due_ms = 0.0
         self._orphans_up_to: int | None = None
         self._report = CleanUpReport()
         self._stored: CleanUpReport | None = None
@@ -171,8 +175,7 @@ class TableCleaner(PurgerThread):
         return max(PERIOD_MS, _SCAN_PAUSE * self._scan_ms)
 
     def _list(self, table: OutboxTable) -> float:
-        if table.split_bundles():
-            return _SPLIT_PAUSE_MS
+        self._split_bundles(table)
         began_ms, listing, count = self._runtime.clock_ms(), _Listing(), 0
         for row in table.old_rows(self._limit):
             count += 1
@@ -192,8 +195,8 @@ class TableCleaner(PurgerThread):
         return self._pause_for_cursors(listing)
 
     def _pause_for_cursors(self, listing: _Listing) -> float:
-        """An idle shard commits only every 10 s, which is too slow while more rows are due."""
-        if listing.is_complete:
+        """An idle shard commits only every 10 s, which is too slow for the rows of a backlog."""
+        if len(listing.proven) + len(listing.unproven) < _HURRIED_ROWS:
             return POLL_MS
         self._request_commits()
         return _HURRIED_POLL_MS
@@ -210,15 +213,11 @@ class TableCleaner(PurgerThread):
         cursor, self._proof = found
         if not has_passed(cursor.position, head):
             return self._pause_for_cursors(listing)
-        while table.split_bundles():
-            self._runtime.pause(_SPLIT_PAUSE_MS)
-            self._give_way()
-            if self._stopping:
-                return 0.0
+        self._split_bundles(table)
         self._waiting = None
-        judged = [*listing.proven]
-        for rows in self._batches(listing.unproven):
-            judged += table.with_receipts(rows)
+        judged = [*listing.proven, *self._with_receipts(table, listing.unproven)]
+        if self._stopping:
+            return 0.0
         if listing.is_complete and self._proof.has_tombstones:
             reasons = {*listing.kept, *map(self._why_kept, judged)}
             self._keeps_tombstones = not reasons.isdisjoint(("unproven", "refused"))
@@ -230,6 +229,32 @@ class TableCleaner(PurgerThread):
         self._report_unproven([row for why, row in verdicts if why == "unproven"])
         self._delete_orphans(table, self._proof)
         return self._succeed(listing, has_deleted=self._report.deleted > deleted)
+
+    def _split_bundles(self, table: OutboxTable) -> None:
+        while not self._stopping and table.split_bundles():
+            self._runtime.pause(_SPLIT_PAUSE_MS)
+            self._give_way()
+
+    def _with_receipts(self, table: OutboxTable, rows: Sequence[OldRow]) -> list[OldRow]:
+        """Look the rows up again.
+
+        A row whose time was changed after the insert is due before its bundle. So the other bundles
+        are searched for rows without a receipt, but only for a small share of the time.
+        """
+        found = [row for some in self._batches(rows) for row in table.with_receipts(some)]
+        keys = {row.key for row in found if not row.numbers}
+        if not keys or (began_ms := self._runtime.clock_ms()) < self._search_due_ms:
+            return found
+        has_split = False
+        for was_split in table.search_bundles(keys):
+            has_split |= was_split
+            if self._stopping:
+                break
+        took_ms = self._runtime.clock_ms() - began_ms
+        self._search_due_ms = began_ms + (1 + _SEARCH_PAUSE) * took_ms
+        if has_split:
+            return [row for some in self._batches(found) for row in table.with_receipts(some)]
+        return found
 
     def _delete(self, table: OutboxTable, rows: Sequence[OldRow]) -> list[KeptBecause]:
         """Delete rows, and return why each of the others stays.

@@ -66,6 +66,9 @@ class _Table:
     def split_bundles(self):
         return False
 
+    def search_bundles(self, _keys):
+        return iter(())
+
     def head(self, _rows):
         return WalPosition(self.lsn)
 
@@ -297,9 +300,9 @@ def test_it_gives_way_to_a_backlog_but_not_for_ever(backlog_ms, rested_ms):
     assert (stage.rounds(), sum(pauses)) == ([], rested_ms)
 
 
-@pytest.mark.parametrize(("rows", "requests"), [(2, 0), (4, 2)])
-def test_idle_cursors_are_hurried_only_while_more_rows_are_due(monkeypatch, rows, requests):
-    monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 3)
+@pytest.mark.parametrize(("rows", "requests"), [(2, 0), (3, 2)])
+def test_idle_cursors_are_hurried_only_for_many_rows(monkeypatch, rows, requests):
+    monkeypatch.setattr(table_cleaner, "_HURRIED_ROWS", 3)
     made = []
     stage = _Stage([_row(n) for n in range(1, rows + 1)], request_commits=lambda: made.append(1))
     stage.table.lsn = 5

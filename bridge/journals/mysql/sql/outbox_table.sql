@@ -134,10 +134,10 @@ FROM (SELECT number, {sent_key} AS event_key FROM {sent} AS sent LIMIT 1000000) 
 -- name: bundles
 -- Those that are due by the database's clock, which also decides the age of the rows.
 SELECT persistence_id FROM bridge_before
-WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > 'reads' AND sequence_nr < 0
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(after)s AND sequence_nr < 0
   AND persistence_id < CONCAT('reads', LPAD(LEAST(UNIX_TIMESTAMP() + %(ahead_s)s, %(max_s)s), 10, '0'))
                        COLLATE {collation}
-LIMIT 500
+ORDER BY persistence_id LIMIT %(limit)s
 
 -- name: add_receipts_by_key
 INSERT IGNORE INTO bridge_before (app, journal, persistence_id, sequence_nr)

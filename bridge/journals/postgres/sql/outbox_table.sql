@@ -127,10 +127,10 @@ FROM {sent} AS sent GROUP BY number / 50 ON CONFLICT DO NOTHING
 -- name: bundles
 -- Those that are due by the database's clock, which also decides the age of the rows.
 SELECT persistence_id FROM {before}
-WHERE app = {app} AND journal = {reader} AND persistence_id > 'reads' AND first_nr < 0
+WHERE app = {app} AND journal = {reader} AND persistence_id > %(after)s AND first_nr < 0
   AND persistence_id < (SELECT 'reads' || lpad(least(extract(epoch FROM now())::bigint + %(ahead_s)s,
                                                      %(max_s)s)::text, 10, '0'))
-ORDER BY persistence_id LIMIT 100
+ORDER BY persistence_id LIMIT %(limit)s
 
 -- name: add_receipts_by_key
 INSERT INTO {before}
