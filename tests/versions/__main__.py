@@ -28,6 +28,10 @@ _TOOLS = (
 )
 _QUICK_START = ("tests/versions",)
 _WRITER_TESTS = ("tests/writer/test_append_concurrent.py", "tests/writer/test_append_counted.py")
+# With the cases on MySQL, which are `slow`.
+_CLEAN_UP_TESTS = tuple(
+    f"tests/integration/test_{name}.py" for name in ("clean_up", "receipts", "trimmed_keys")
+)
 # These reach the libraries that the quick start does not use, or uses only in part.
 _LIBRARY_TESTS = (
     "tests/cli",
@@ -93,12 +97,14 @@ def _run(name, arguments):
         "BRIDGE_TEST_KAFKA_VERSION": versions.kafka,
     }
     further = _LIBRARY_TESTS if versions.lowest_libraries else _WRITER_TESTS
-    tests = arguments or [*_QUICK_START, *further]
+    usual = [[*_QUICK_START, *further], ["-m", "", *_CLEAN_UP_TESTS]]
     # Old libraries use what Python or their own dependencies have deprecated since.
     options = ["-n", "2", "--dist", "loadgroup", "-W", "ignore::DeprecationWarning"]
-    options += ["-m", "not slow"]
-    command = [_install(name, versions), "-m", "pytest", *options, *tests]
-    return subprocess.run(command, cwd=_ROOT, env=environment, check=False).returncode
+    command = [_install(name, versions), "-m", "pytest", *options, "-m", "not slow"]
+    return max(
+        subprocess.run([*command, *tests], cwd=_ROOT, env=environment, check=False).returncode
+        for tests in ([arguments] if arguments else usual)
+    )
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
+from bridge.journals.mysql.db.purged_numbers import purged_numbers
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, read_state, require_primary
@@ -210,7 +211,8 @@ class MysqlDatabase:
         name = "entity" if self._table.install is None else "entity_outbox"
         if self._table.is_unnumbered:  # its table need not have an index on the id
             lacking = live.sql.for_entity("entity_lacks_copies", persistence_id, first, last)
-            name = name if live.session.value(*lacking) else "entity"
+            purged = purged_numbers(live.session) & IdRanges.between(first, last)
+            name = name if purged or live.session.value(*lacking) else "entity"
         return live.rows.page(*live.sql.for_entity(name, persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:

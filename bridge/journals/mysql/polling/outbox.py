@@ -9,8 +9,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import reduce
 from typing import Any
 
+from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import RowKey
+from bridge.journals.mysql.db.purged_numbers import add_purged_numbers
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import STAY_OPEN, MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, parse_released
@@ -52,14 +54,20 @@ class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
             if scan is None:
                 return False
             page = self._run(session, "page", after=scan.after, last=scan.last, limit=PURGE_ROWS)
-            self._delete(session, _released(page, scan))
+            if rows := _released(page, scan):
+                self._note(session, rows, scan.released)
+                self._delete(session, rows)
         scan.after = page[-1][0] if page else scan.last
         return len(page) == PURGE_ROWS
 
+    def _note(self, session: MysqlSession, rows: dict[int, RowKey], released: GapsPosition) -> None:
+        if self._table.has_keys and self._table.delete_after_ms is not None:
+            unread = released.left_out(released.highest)
+            add_purged_numbers(session, IdRanges.between(1, max(rows)) - unread)
+        else:
+            self._run(session, "note", runs=json.dumps(list(_runs(sorted(rows.values())))))
+
     def _delete(self, session: MysqlSession, rows: dict[int, RowKey]) -> None:
-        if not rows:
-            return
-        self._run(session, "note", runs=json.dumps(list(_runs(sorted(rows.values())))))
         ids = json.dumps(list(rows))
         if self._table.layout.tag_table:
             tags = [tag for (tag,) in self._run(session, "tags_of", ids=ids)]

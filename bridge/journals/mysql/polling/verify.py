@@ -8,6 +8,7 @@ from typing import Any
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, columns, engine_of
+from bridge.journals.mysql.db.purged_numbers import purged_numbers
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import connect
@@ -120,6 +121,8 @@ class MysqlSource(SqlSource):
         for pid, first, last in self._session.rows(statement, self._among(texts)):
             if pid.encode() in wanted:
                 yield pid.encode(), int(first), int(last)
+        for first, last in purged_numbers(self._session).ranges:
+            yield from ((pid, first, last) for pid in entities)
 
     def close(self) -> None:
         self._session.close()

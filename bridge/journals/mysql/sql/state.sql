@@ -29,6 +29,8 @@ WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s AND value = %(
 
 -- name: was_purged
 SELECT EXISTS (SELECT 1 FROM bridge_purged)
+    OR EXISTS (SELECT 1 FROM bridge_state
+               WHERE app = '' AND journal = 'bridge_outbox' AND `key` = 'purged_numbers')
 
 -- name: forget
 DELETE FROM bridge_state WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s

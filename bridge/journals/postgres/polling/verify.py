@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack
+from functools import cached_property
 from itertools import count
 
 from psycopg import Connection, ServerCursor, sql
@@ -119,9 +120,16 @@ class PostgresSource(SqlSource):
         )
         for pid, first, last in self._stream(statement):
             yield pid.encode(), first, last
+        if self._table.layout.identity and self._last_trimmed:
+            yield from ((pid, 1, self._last_trimmed) for pid in entities)
 
     def close(self) -> None:
         self._conn.close()
+
+    @cached_property
+    def _last_trimmed(self) -> int:
+        [(number,)] = self._stream(compose(_FILE, "last_trimmed", purged=self._purged))
+        return int(number)
 
     def _accepts(self, position: Position) -> bool:
         table = self._table

@@ -132,6 +132,10 @@ CASE WHEN EXISTS (SELECT FROM {purged} AS noted
 -- name: purged
 SELECT persistence_id::text, first_nr, last_nr FROM {purged} WHERE {entities}
 
+-- name: last_trimmed
+-- An operator may delete the oldest rows for events without sequence numbers, whose numbers rise.
+SELECT greatest(min(first_nr) - 1, 0) FROM {purged}
+
 -- name: purged_and_deleted
 -- Purged events whose journal rows were deleted: between two rows of an entity, after its last row,
 -- or the whole entity. `kept` covers deletions before the first row.
