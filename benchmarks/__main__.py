@@ -13,6 +13,7 @@ from pathlib import Path
 from benchmarks.harness.backlog import measure_drain, measure_emptying
 from benchmarks.harness.broker_warm_up import warm_up_brokers
 from benchmarks.harness.chart import draw_chart
+from benchmarks.harness.kept_rows import measure_kept_rows
 from benchmarks.harness.latency import measure_latency
 from benchmarks.harness.ordinary_use import measure_ordinary_use
 from benchmarks.harness.outbox import PlainOutbox, TimedOutbox, Workload
@@ -95,6 +96,7 @@ def _comparisons(options: argparse.Namespace) -> Iterator[Comparison]:
                     yield Comparison(product, 1, figures, "sequence numbers")
                 if "not-due" not in options.skip and (pair := _pair_with_nothing_due(bench)):
                     both = [measure for measure in measures if measure is not ordinary]
+                    both.append(partial(measure_kept_rows, rows=options.rows))
                     figures = replace(bench, sides=pair).compare(TimedOutbox(), both, both)
                     yield Comparison(product, 1, figures, "no row due")
     if "replicated" not in options.skip and POSTGRES in products:

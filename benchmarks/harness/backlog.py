@@ -11,7 +11,7 @@ from benchmarks.usage import cpu_seconds, peak_mb
 
 __all__ = ["Drain", "Sample", "drain_of", "measure_drain", "measure_emptying"]
 
-_COUNT_S = 1.0
+_COUNT_S = 0.5
 _SAMPLE_S = 0.025
 _SAMPLE_S_PER_PARTITION = 0.0005
 """With many partitions a sample costs more, so there are fewer."""

@@ -42,6 +42,11 @@ OTHER_COST = {
 FIGURES = SPEED | DATABASE_COST | OTHER_COST
 """Figure → its heading and format."""
 
+_CLEAN_UP_RATIOS = {
+    **{n: FIGURES[n][0] for n in ("rows_per_s", "p50_ms", "quiet_p50_ms", "quiet_database")},
+    "log_per_event": "database's log, per event",
+}
+
 
 class Comparison(NamedTuple):
     """The results on one database and one cluster: side → figure → its value in each round."""
@@ -119,18 +124,37 @@ def ratios_table(comparisons: Sequence[Comparison], columns: Collection[str] = S
 
 
 def clean_up_table(comparisons: Sequence[Comparison]) -> str:
-    """Return the ratios of each side with a clean-up to the same side without it."""
-    columns = ("rows_per_s", "p50_ms", "quiet_p50_ms")
-    rows = (
-        [comparison.title]
-        + [ratio_with_range(figures[n], plain[n]) if n in figures else "" for n in columns]
-        + [value_of("rows_per_s", median(rates)) if (rates := figures.get("deleted_per_s")) else ""]
+    """Return the cost of each side with a clean-up: in time, and for the database."""
+    pairs = [
+        (comparison.title, figures, plain)
         for comparison in comparisons
         for side, plain in comparison.rounds.items()
         if (figures := comparison.rounds.get(side + CLEANING))
+    ]
+    ratios = (
+        [title, *(ratio_with_range(own[n], plain[n]) if n in own else "" for n in _CLEAN_UP_RATIOS)]
+        for title, own, plain in pairs
     )
-    headings = (FIGURES[name][0] for name in columns)
-    return table(["ratio to no clean-up", *headings, "rows/s until the table is empty"], rows)
+    others = ([title, *_backlog_cells(own)] for title, own, _ in pairs)
+    headings = [
+        "after a backlog",
+        "deleting, to the rate of publishing",
+        "bridge's tables, per kept row",
+    ]
+    return "\n\n".join(
+        [
+            table(["ratio to no clean-up", *_CLEAN_UP_RATIOS.values()], ratios),
+            table(headings, others),
+        ]
+    )
+
+
+def _backlog_cells(figures: Mapping[str, Sequence[float]]) -> tuple[str, str]:
+    deleted, sizes = figures.get("deleted_per_s"), figures.get("tables_per_row")
+    return (
+        ratio_with_range(deleted, figures["rows_per_s"]) if deleted else "",
+        f"{median(sizes):.0f} bytes" if sizes else "",
+    )
 
 
 def ratio_with_range(values: Sequence[float], baseline: Sequence[float]) -> str:
