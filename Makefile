@@ -164,17 +164,18 @@ simulate: $(VENV)/.ready
 	SEED='$(SEED)' STEPS='$(STEPS)' RELAYS='$(RELAYS)' SHARDS='$(SHARDS)' PROJECTIONS='$(PROJECTIONS)' \
 	ORDERING='$(ORDERING)' HANDLER='$(HANDLER)' WRITERS='$(WRITERS)' ENTITIES='$(ENTITIES)' FAULTS='$(FAULTS)' SEEDS='$(SEEDS)' FIRST='$(FIRST)' $(BIN)/python -m tests.simulation
 
-# Injects faults into real servers and processes for MINUTES, then does a rolling restart.
+# Injects faults into real servers and processes for MINUTES with each of three journals, then does a rolling restart.
 # `python -m tests.chaos --help` lists further options.
 chaos: MINUTES ?= 10
 chaos: setup
 	$(BIN)/python -m tests.chaos --minutes '$(MINUTES)'
 
 # Writers and random outages for MINUTES. It fails if an event is lost, or if a relay's memory, threads,
-# descriptors or connections grow, and draws them in build/soak.svg.
+# descriptors or connections grow, and draws them in build/soak.svg. Then the clean-up must level off under load.
 soak: MINUTES ?= 30
 soak: setup
 	$(BIN)/python -m tests.soak --minutes '$(MINUTES)' --chart build/soak.svg
+	$(BIN)/python -m tests.soak.levels
 
 # Measures bridge beside Debezium, prints the tables of docs/performance.md, and redraws the README's chart.
 # `python -m benchmarks --help` lists the options for a partial run.

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
 from tests.hostile.mysql import MYSQL_BRIDGE, MYSQL_BRIDGE_BINLOG, MysqlTarget
 from tests.hostile.targets import BRIDGE, BRIDGE_GAPS, BRIDGE_WAL, COUNTED, GENERIC, HostileTarget
 from tests.integration.cassandra_load import CASSANDRA, CassandraLoad, CassandraTarget
@@ -26,12 +27,16 @@ _TARGETS: tuple[ChaosTarget, ...] = (
     BRIDGE,
     BRIDGE_GAPS,
     BRIDGE_WAL,
+    CLEANED_WAL,
+    shaped(CLEANED_WAL),
     COUNTED,
     GENERIC,
     MYSQL_BRIDGE.on("mariadb"),
     MYSQL_BRIDGE.on("mysql"),
     MYSQL_BRIDGE_BINLOG.on("mariadb"),
     MYSQL_BRIDGE_BINLOG.on("mysql"),
+    CLEANED_BINLOG.on("mariadb"),
+    CLEANED_BINLOG.on("mysql"),
     CASSANDRA,
 )
 JOURNALS = {target.name: target for target in _TARGETS}

@@ -23,6 +23,8 @@ from tests.hostile.checker import check
 from tests.hostile.events import Event
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.targets import BRIDGE
+from tests.integration.cleaned_stage import open_stage
+from tests.integration.deletions import deletions_checked
 from tests.integration.stage import DEFAULTS, TAG, Stage
 from tests.services import (
     KafkaBroker,
@@ -124,6 +126,7 @@ def run(
         with (
             Cluster(stage, _RELAYS, _PROJECTIONS) as cluster,
             Deliveries(stage.servers, projected, _PARTITIONS) as deliveries,
+            deletions_checked(stage),
         ):
             targets = FaultTargets(stage, cluster, database, brokers, rng)
             with writers_of(target, stage.url, seed) as load:
@@ -197,7 +200,7 @@ def servers(
         database_of(target) as (database, url),
         resolve_kafka(disposable=True).start(3, _IMPATIENT) as brokers,
     ):
-        stage = Stage(
+        stage = open_stage(
             folder,
             url,
             brokers.bootstrap_servers,

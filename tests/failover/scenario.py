@@ -13,8 +13,9 @@ import psycopg
 import pymysql
 from confluent_kafka import Consumer, TopicPartition
 
-from tests.hostile.events import Event
+from tests.hostile.events import Event, EventId
 from tests.hostile.relays import Relay
+from tests.integration.deletions import deletions_checked
 from tests.integration.stage import Stage, let_pass, rows
 from tests.waiting import wait_until
 
@@ -96,7 +97,7 @@ class _Traffic:
         self.acknowledged: list[Event] = []
         self.written_at: list[float] = []
         self.consumed_at: list[float] = []
-        self.consumed: set[bytes | None] = set()
+        self.consumed: set[EventId] = set()
         self._threads = [threading.Thread(target=self._write, args=[n]) for n in range(_WRITERS)]
         self._threads.append(threading.Thread(target=self._consume))
         for thread in self._threads:
@@ -109,7 +110,7 @@ class _Traffic:
         def flows() -> bool:
             for relay in relays:
                 relay.check_alive()
-            return any(event.payload in self.consumed for event in self.acknowledged[first:])
+            return any(event.id in self.consumed for event in self.acknowledged[first:])
 
         wait_until(flows, LIMIT_S, "new events arrive")
 
@@ -161,14 +162,15 @@ class _Traffic:
             consumer.assign([TopicPartition(stage.topic(), n, 0) for n in range(PARTITIONS)])
             while not self._stopping.is_set():
                 if messages := consumer.consume(1_000, 0.05):
-                    self.consumed.update(message.value() for message in messages)
+                    values = (json.loads(message.value()) for message in messages)
+                    self.consumed.update(EventId(*value["id"]) for value in values)
                     self.consumed_at.append(time.monotonic())
 
 
 def pass_changes(stage: Stage, cluster: Cluster, changes: Sequence[Callable[[], None]]) -> str:
     """Change the primary under load, require that no event suffers, and describe the run."""
     with two_relays(stage, cluster) as relays:
-        with closing(_Traffic(stage)) as traffic:
+        with deletions_checked(stage), closing(_Traffic(stage)) as traffic:
             traffic.await_flow(relays)
             for number, change in enumerate(changes, start=1):
                 # A new standby replays the whole log, which must not grow with each such replay.

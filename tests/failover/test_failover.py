@@ -18,8 +18,10 @@ from tests.failover.scenario import (
     pass_switch_overs_when_safe,
     two_relays,
 )
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
 from tests.hostile.mysql import MYSQL_BRIDGE
 from tests.hostile.targets import BRIDGE
+from tests.integration.cleaned_stage import open_stage
 from tests.integration.stage import Stage, rows
 from tests.services.mysql_local import find_mariadb, local_mariadb, local_mysql
 from tests.waiting import wait_until
@@ -45,8 +47,8 @@ def start(tmp_path, kafka, app) -> Iterator[Start]:
                 return stack.enter_context(local_mysql(settings))
             return stack.enter_context(local_mariadb(find_mariadb(), settings))
 
-        def started(product, ordering, *, synchronous, **relay):
-            journal = {"layout": "bridge", "ordering": ordering}
+        def started(product, ordering, *, synchronous, target=None, **relay):
+            journal = dict(target.journal) if target else {"layout": "bridge", "ordering": ordering}
             if is_postgres := product.startswith("postgresql"):
                 version = product.partition("-")[2] or None
                 opened = patroni_cluster(synchronous=synchronous, version=version)
@@ -58,14 +60,14 @@ def start(tmp_path, kafka, app) -> Iterator[Start]:
                     synchronous=synchronous,
                 )
             cluster = stack.enter_context(opened)
-            stage = Stage(
+            stage = open_stage(
                 tmp_path,
                 cluster.url,
                 kafka.bootstrap_servers,
                 app,
                 partitions=PARTITIONS,
                 more={"journals": {"orders": {"url": cluster.url, **journal}}, "relay": relay},
-                target=BRIDGE if is_postgres else MYSQL_BRIDGE,
+                target=target or (BRIDGE if is_postgres else MYSQL_BRIDGE),
             )
             if is_postgres:
                 stage.bridge.call("init", "--relay-role", "relay")
@@ -101,6 +103,25 @@ def test_relays_pass_switch_overs_and_kills_without_a_command(
     _keep_slot(cluster, ordering)
     changes = [cluster.switch_over] * switch_overs + [cluster.kill_primary] * kills
     print(pass_changes(stage, cluster, changes), file=sys.stderr)  # `make test-failover` shows it
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("product", "target", "switch_overs", "kills"),
+    [
+        pytest.param("postgresql", CLEANED_WAL, 5, 5, id="postgresql"),
+        pytest.param("mysql", CLEANED_BINLOG, 5, 5, id="mysql"),
+        pytest.param("mariadb", shaped(CLEANED_BINLOG), 3, 0, id="mariadb-shaped"),
+    ],
+)
+def test_the_clean_up_empties_the_table_through_switch_overs_and_kills(
+    start: Start, product: str, target, switch_overs: int, kills: int
+) -> None:
+    ordering = target.journal["ordering"]
+    stage, cluster = start(product, ordering, synchronous=True, target=target)
+    _keep_slot(cluster, ordering)
+    changes = [cluster.switch_over] * switch_overs + [cluster.kill_primary] * kills
+    print(pass_changes(stage, cluster, changes), file=sys.stderr)
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec, TopicMetadata
 from tests.hostile.events import Record
 from tests.waiting import wait_until
 
-__all__ = ["TopicReader"]
+__all__ = ["Ends", "TopicReader"]
 
 _TIMEOUT_S = 30.0
 _ANSWER_S = 10.0
@@ -59,6 +59,11 @@ class TopicReader:
             f"the ends of {topic}",
         )
         return sum(ends.values())
+
+    def high_watermarks(self) -> Ends:
+        """Return the end of each partition; nothing while one is unavailable."""
+        partitions = self._partitions()
+        return self._ends(partitions, IsolationLevel.READ_UNCOMMITTED) if partitions else {}
 
     def has_open_transaction(self) -> bool:
         """True while a transaction is open in any of the topics."""

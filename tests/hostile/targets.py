@@ -87,7 +87,7 @@ class Target:
     """
 
     name: str
-    journal: Mapping[str, str]
+    journal: Mapping[str, Any]
     table: str
     foreign_tables: Sequence[str] = ()
     privileges: Sequence[str] = ()

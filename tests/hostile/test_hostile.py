@@ -66,9 +66,7 @@ def test_every_event_arrives_once_and_in_order(
 
 _MYSQL_LOCK_MODES = [
     (Scenario(MYSQL_BRIDGE, rows=3_000, kills=3, partitions=1), "2"),
-    pytest.param(
-        Scenario(MYSQL_ACTOR_TS, rows=3_000, kills=3, partitions=6), "1", marks=pytest.mark.slow
-    ),
+    (Scenario(MYSQL_ACTOR_TS, rows=3_000, kills=3, partitions=6), "1"),
 ]
 _MYSQL_MANY_KILLS = [
     (Scenario(MYSQL_BRIDGE, rows=20_000, kills=20, partitions=6, seed=2), "1"),

@@ -18,7 +18,7 @@ class TextTagsTarget(ABC):
     """One layout and how an application writes to it; see `tests.hostile.targets.Target`."""
 
     name: str
-    journal: Mapping[str, str]
+    journal: Mapping[str, Any]
     table: str
     foreign_tables: Sequence[str]
     insert: str

@@ -156,7 +156,7 @@ class Stage:
         topic_of: Callable[[str], str] | None = None,
     ) -> None:
         """Assert that the topics hold exactly the journal's events, once each and in order."""
-        findings = check(written or self.stored(), self.reader.read(), topic_of or self.topic)
+        findings = check(written or self.stored(), self.records(), topic_of or self.topic)
         assert not any(findings.counts().values()), str(findings)
 
     def judge_payloads(self, late: int) -> None:

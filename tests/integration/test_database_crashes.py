@@ -1,14 +1,20 @@
-"""PostgreSQL killed under load: nothing durable is lost, nothing that vanished stays published."""
+"""A database killed under load: nothing durable is lost, nothing that vanished stays published."""
 
 from collections.abc import Mapping
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
 from tests.hostile.relays import Relay
+from tests.integration.cleaned_stage import open_stage
+from tests.integration.deletions import deletions_checked
 from tests.integration.load import Load
-from tests.integration.stage import Stage
+from tests.integration.stage import DEFAULTS, Stage
 from tests.services import KafkaBroker, PostgresFactory, PostgresServer
+from tests.services.mysql import READABLE_LOG
+from tests.tiers import slow
 from tests.waiting import wait_until
 
 _ROWS_BETWEEN = 250
@@ -43,6 +49,49 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
         relay.check_alive()
     assert len(stage.stored()) > kills * _ROWS_BETWEEN // 4
     stage.judge()
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("kills", [3, *slow(12)])
+def test_the_clean_up_survives_crashes_of_postgresql(kills, private_postgres, kafka, app, tmp_path):
+    _crash_beside_clean_up(
+        private_postgres(_UNFLUSHED), shaped(CLEANED_WAL), kills, kafka, app, tmp_path
+    )
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("kills", [3, *slow(12)])
+def test_the_clean_up_survives_crashes_of_mysql(kills, private_mysql, kafka, app, tmp_path):
+    _crash_beside_clean_up(private_mysql(READABLE_LOG), CLEANED_BINLOG, kills, kafka, app, tmp_path)
+
+
+def _crash_beside_clean_up(server, target, kills, kafka, app, tmp_path):
+    """Require that no event suffers, no row is deleted early, and none is left."""
+    url, servers = server.create_database(), kafka.bootstrap_servers
+    stage = open_stage(tmp_path, url, servers, app, target=target, more=DEFAULTS)
+    with stage.relay("a") as first, stage.relay("b") as second, deletions_checked(stage):
+        with Load(url, asynchronous=isinstance(server, PostgresServer), target=target) as load:
+            for _ in range(kills):
+                _wait_for_more(load, first)
+                _wait_for_a_deletion(stage, second)
+                server.kill()
+                server.start()
+            _wait_for_more(load, first)
+        stage.wait_for(stage.stored(), 120)
+    stage.judge()
+    print(f"{kills} crashes, {len(stage.stored())} events: none lost, duplicated or deleted early")
+
+
+def _wait_for_a_deletion(stage: Stage, relay: Relay) -> None:
+    """Return while a round of the clean-up is at work, or just after it."""
+    with closing(stage.target.connect(stage.url)) as connection:
+
+        def oldest() -> int | None:
+            relay.check_alive()
+            return next(iter(connection.execute("SELECT min(id) FROM outbox")))[0]
+
+        before = oldest()
+        wait_until(lambda: oldest() != before, 120, "the clean-up deletes rows")
 
 
 def _crash(server: PostgresServer, stage: Stage, load: Load, relay: Relay) -> None:

@@ -7,6 +7,7 @@ import time
 from functools import partial
 from pathlib import Path
 
+from tests.hostile.cleaned import CLEANED_BINLOG, CLEANED_WAL, shaped
 from tests.hostile.mysql import MYSQL_BRIDGE, MYSQL_BRIDGE_BINLOG
 from tests.hostile.targets import BRIDGE, BRIDGE_WAL
 from tests.integration.proxy import Proxy
@@ -17,7 +18,7 @@ from tests.soak.running import Soak
 
 
 def main() -> None:
-    """Run four journals on PostgreSQL and MariaDB; every kind of outage occurs at least once."""
+    """Run six journals on PostgreSQL and MariaDB; every kind of outage occurs at least once."""
     parser = argparse.ArgumentParser(prog="python -m tests.soak", description=__doc__)
     parser.add_argument("--minutes", type=float, default=30.0)
     parser.add_argument("--longest", type=float, default=10.0, help="seconds that an outage lasts")
@@ -43,6 +44,8 @@ def main() -> None:
             [
                 (BRIDGE, postgres.create_database()),
                 (BRIDGE_WAL, postgres.create_database()),
+                (CLEANED_WAL, postgres.create_database()),
+                (shaped(CLEANED_BINLOG).on("mariadb"), mariadb.create_database()),
                 (MYSQL_BRIDGE.on("mariadb"), mariadb.create_database()),
                 (MYSQL_BRIDGE_BINLOG.on("mariadb"), mariadb.create_database()),
             ],

@@ -11,8 +11,8 @@ Lines = Mapping[str, Sequence[tuple[float, Usage]]]
 """The samples of each relay, with their times in seconds."""
 
 _HEADINGS = ("Resident memory, MB", "Threads", "File descriptors", "TCP connections")
-_COLOURS = ("#1f77d0", "#e07b00", "#2a9d55", "#b04fc4")
-_LEFT, _TOP, _PLOT_WIDTH, _PLOT_HEIGHT, _PANEL_HEIGHT, _LEGEND_WIDTH = 56, 64, 760, 110, 150, 170
+_COLOURS = ("#1f77d0", "#e07b00", "#2a9d55", "#b04fc4", "#c9372c", "#7d8590")
+_LEFT, _TOP, _PLOT_WIDTH, _PLOT_HEIGHT, _PANEL_HEIGHT, _LEGEND_WIDTH = 56, 64, 760, 110, 150, 250
 _STYLE = """
 text { font: 12px sans-serif; fill: #1f2328 } .head { font-weight: bold } .end { text-anchor: end }
 .page { fill: #ffffff } .frame { fill: none; stroke: #9aa3ad } .outage { stroke: #9aa3ad44 }
@@ -33,9 +33,9 @@ def draw_chart(lines: Lines, outages_s: Sequence[float]) -> str:
         f'<rect class="page" width="{width}" height="{height}" rx="6"/>',
     ]
     for number, (name, colour) in enumerate(zip(lines, cycle(_COLOURS))):
-        x = _LEFT + number * _LEGEND_WIDTH
-        parts += [f'<rect x="{x}" y="18" width="14" height="4" fill="{colour}"/>']
-        parts += [_text(x + 20, 24, name)]
+        x, y = _LEFT + number % 3 * _LEGEND_WIDTH, 12 + number // 3 * 16
+        parts += [f'<rect x="{x}" y="{y}" width="14" height="4" fill="{colour}"/>']
+        parts += [_text(x + 20, y + 6, name)]
     for resource in range(len(_HEADINGS)):
         parts += _panel(resource, lines, outages_s, end_s)
     duration = f"{len(outages_s)} outages in {end_s / 60:.1f} min"

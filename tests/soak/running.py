@@ -1,4 +1,4 @@
-"""A soak run: writers and random outages, while each journal keeps the same relay process."""
+"""A soak run: writers and random outages, while each journal keeps the same relay processes."""
 
 import random
 import threading
@@ -10,11 +10,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.hostile.targets import HostileTarget
+from tests.integration.deletions import deletions_checked
 from tests.integration.load import Load
 from tests.soak.chart import draw_chart
 from tests.soak.outages import Outage
 from tests.soak.relays import WatchedRelay, watched_relay
-from tests.soak.usage import Usage, usage_of
+from tests.soak.usage import Usage
 
 __all__ = ["Soak"]
 
@@ -59,6 +60,8 @@ class Soak:
         with ExitStack() as stack:
             relays = [stack.enter_context(self._relay(*journal)) for journal in self.journals]
             with ExitStack() as writing:
+                for relay in relays:
+                    writing.enter_context(deletions_checked(relay.stage))
                 for target, url in self.journals:
                     load = Load(url, threads=2, pause_s=0.05, seed=self.seed, target=target)
                     writing.enter_context(load)
@@ -109,7 +112,7 @@ class Soak:
             while not ended.wait(_SAMPLE_S):
                 for relay, line in zip(relays, lines.values(), strict=True):
                     with suppress(OSError, KeyError):  # it has exited, which fails the run
-                        line.append((time.monotonic() - began_s, usage_of(relay.process.pid)))
+                        line.append((time.monotonic() - began_s, relay.usage()))
 
         thread = threading.Thread(target=sample, daemon=True)
         thread.start()
@@ -124,4 +127,4 @@ class Soak:
 
 def _wait_for_events(relays: Sequence[WatchedRelay]) -> None:
     for relay in relays:
-        relay.deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S, relay.process.check_alive)
+        relay.deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S, relay.check_alive)

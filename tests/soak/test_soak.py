@@ -6,6 +6,7 @@ import pytest
 
 from tests.hostile.targets import BRIDGE_WAL
 from tests.integration.proxy import Proxy
+from tests.soak.levels import Level, rises
 from tests.soak.outages import outages_of_database, outages_of_proxy
 from tests.soak.running import Soak
 from tests.soak.usage import SLACK, Usage, growth
@@ -35,3 +36,15 @@ def test_steady_growth_fails_a_run_and_peaks_and_dips_do_not(resource):
     assert found.startswith(f"{resource} grew")
     assert growth(samples(n % 2 * n * slack for n in range(20))) == []
     assert growth(samples(0 if n == 6 else 2 * slack for n in range(20))) == []
+
+
+@pytest.mark.parametrize("figure", Level._fields)
+def test_a_figure_that_keeps_rising_fails_the_steady_run_and_a_sawtooth_does_not(figure):
+    level = Level(300_000, 100, 30, 100, 250)
+
+    def samples(factors):
+        return [level._replace(**{figure: getattr(level, figure) * one}) for one in factors]
+
+    [found] = rises(samples(1 + n / 10 for n in range(20)))
+    assert found.startswith(f"{figure} rose")
+    assert rises(samples(1 + n % 5 for n in range(20))) == []

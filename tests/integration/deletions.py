@@ -1,0 +1,95 @@
+"""Checks that the clean-up deletes no row before its records are in their topics.
+
+The end of a run cannot show that, because the log has the event even if its row is gone. So a
+thread notes which rows are gone, and then where the partitions end.
+"""
+
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from typing import Any, NamedTuple
+
+import psycopg
+import pymysql
+
+from tests.hostile.cleaned import is_cleaned
+from tests.hostile.consumer import Ends, TopicReader
+from tests.hostile.events import EventId
+from tests.integration.stage import Stage, event_ids
+from tests.waiting import wait_until
+
+__all__ = ["deletions_checked"]
+
+_EMPTY_LIMIT_S = 180.0
+_PERIOD_S = 0.5
+_LAST_DELETED = """SELECT persistence_id, max(sequence_nr)
+FROM (SELECT persistence_id, sequence_nr
+      FROM (SELECT persistence_id, sequence_nr FROM events
+            UNION ALL SELECT persistence_id, sequence_nr FROM outbox) AS both_tables
+      GROUP BY persistence_id, sequence_nr HAVING count(*) = 1) AS deleted
+GROUP BY persistence_id"""
+_OUTAGES = (psycopg.Error, pymysql.Error, TimeoutError, AssertionError)
+
+
+class _Sample(NamedTuple):
+    """The last deleted event of each entity. Its earlier events have lower offsets."""
+
+    deleted: Mapping[str, int]
+    ends: Ends
+
+
+@contextmanager
+def deletions_checked(stage: Stage) -> Iterator[None]:
+    """Watch the table during the block, if it has a clean-up.
+
+    End the block after the writers have stopped, and before the relays do.
+
+    Raises:
+        AssertionError: a row was deleted too early, or the table does not become empty.
+    """
+    if not is_cleaned(stage.target):
+        yield
+        return
+    samples, stopped = list[_Sample](), threading.Event()
+    thread = threading.Thread(target=_watch, args=(stage, samples, stopped), daemon=True)
+    thread.start()
+    try:
+        yield
+        empty = "the clean-up has emptied the table"
+        wait_until(lambda: not _query(stage, "SELECT 1 FROM outbox LIMIT 1"), _EMPTY_LIMIT_S, empty)
+        enough = len(samples) + 2
+        wait_until(lambda: len(samples) >= enough, _EMPTY_LIMIT_S, "a sample of the empty table")
+    finally:
+        stopped.set()
+        thread.join()
+    early = _deleted_early(stage, samples)
+    assert not early, f"deleted before their records: {early[:5]}"
+
+
+def _watch(stage: Stage, samples: list[_Sample], stopped: threading.Event) -> None:
+    reader = TopicReader(stage.servers, f"{stage.app}.")
+    while not stopped.wait(_PERIOD_S):
+        with suppress(*_OUTAGES):
+            deleted = dict(_query(stage, _LAST_DELETED))
+            if ends := reader.high_watermarks():
+                samples.append(_Sample(deleted, ends))
+
+
+def _query(stage: Stage, statement: str) -> list[Any]:
+    target: Any = stage.target
+    with closing(target.connect(stage.url)) as connection:
+        return list(connection.execute(statement))
+
+
+def _deleted_early(stage: Stage, samples: list[_Sample]) -> list[str]:
+    records = [record for record in stage.records() if "ce_id" in dict(record.headers)]
+    places: dict[EventId, list[tuple[tuple[str, int], int]]] = {}
+    for event, record in zip(event_ids(records), records, strict=True):
+        places.setdefault(event, []).append(((record.topic, record.partition), record.offset))
+    return [
+        str(event)
+        for sample in samples
+        for event in map(EventId._make, sample.deleted.items())
+        if event not in places
+        or any(offset >= sample.ends.get(partition, 0) for partition, offset in places[event])
+    ]
