@@ -54,6 +54,11 @@ __all__ = ["PostgresOutboxTable"]
 _FILE = "outbox_table"
 _TRUE = sql.SQL("true")
 
+_BUNDLE_BYTES = 759
+"""A row of 808 bytes has so many for its texts: the app, the journal and the bundle."""
+_BUNDLE_HEAD = 35
+_DIGEST_WIDTH = 33
+
 _Conn = Connection[TupleRow]
 
 
@@ -62,6 +67,16 @@ def _receipt_names(table: JournalTable) -> dict[str, sql.Composable]:
     app, reader = (with_parameters(sql.Literal(name)) for name in table.reader or ("", ""))
     before, receipt = parameter_safe(table.home, BEFORE_TABLE), sql.Literal(RECEIPT_PREFIX)
     return {"before": before, "app": app, "reader": reader, "receipt": receipt}
+
+
+def _bundle_size(table: JournalTable) -> dict[str, sql.Composable]:
+    """Return the width of a bundle of which ten fill a page exactly, and the digests that it holds.
+
+    Single receipts would later go to any gaps, and make the server log each of those pages.
+    """
+    width = _BUNDLE_BYTES - len("".join(table.reader or ()).encode())
+    digests = max(1, (width - _BUNDLE_HEAD) // _DIGEST_WIDTH)
+    return {"width": sql.Literal(width), "digests": sql.Literal(digests)}
 
 
 def _marks(conn: _Conn, table: JournalTable, name: str = "marks") -> list[TupleRow]:
@@ -190,6 +205,8 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "ids": ByteArray(list(map(str.encode, ids))),
             "payloads": ByteArray(payloads),
             "numbers": "{" + ",".join(map(str, numbers)) + "}",
+            "first": numbers[0],
+            "count": len(numbers),
         }
 
     def _add(self, name: str, encoded: dict[str, object], prefix: str) -> None:
@@ -208,6 +225,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         event_id, id_, text = (f"convert_from({c}, 'UTF8')" for c in ("event_id", "id", "payload"))
         key = event_key(event_id, id_, "payload" if is_as_stored else stored_bytes(text))
         parts = _receipt_names(table) | {"sent": sql.SQL(compose(_FILE, "sent", key=sql.SQL(key)))}
+        parts |= _bundle_size(table)
         return {name: compose(_FILE, name, **parts) for name in ("add_receipts", "add_bundles")}
 
     def orphans(self, up_to: int, limit: int) -> Sequence[str]:

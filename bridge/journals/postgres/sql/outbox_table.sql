@@ -118,11 +118,14 @@ INSERT INTO {before} SELECT {app}, {reader}, {receipt} || digest, -number, -numb
 ON CONFLICT DO NOTHING
 
 -- name: add_bundles
+-- `_bundle_size` explains the width. Padding is only worth its space among full bundles.
 INSERT INTO {before}
 SELECT {app}, {reader},
-       concat_ws(' ', %(prefix)s::text, min(number), string_agg(digest, ' ' ORDER BY number)),
-       -min(number), -min(number)
-FROM {sent} AS sent GROUP BY number / 50 ON CONFLICT DO NOTHING
+       rpad(bundle, greatest(length(bundle), CASE WHEN %(count)s >= 200 THEN {width} END)), -first, -first
+FROM (SELECT concat_ws(' ', %(prefix)s::text, min(number), string_agg(digest, ' ' ORDER BY number)) AS bundle,
+             min(number) AS first
+      FROM {sent} AS sent GROUP BY (number - %(first)s) / {digests} ORDER BY first) AS bundles
+ON CONFLICT DO NOTHING
 
 -- name: bundles
 -- Those that are due by the database's clock, which also decides the age of the rows.
