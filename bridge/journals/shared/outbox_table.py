@@ -24,6 +24,7 @@ import re
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Sequence, Set
 from functools import partial
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from bridge.core.clean_up import UNNUMBERED, OldRow
@@ -210,7 +211,7 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         for _prefix, first, *keys in map(str.split, entries):
             receipts += enumerate(keys, start=int(first))
         if receipts:
-            self.add_receipts(receipts)
+            self.add_receipts(sorted(receipts, key=itemgetter(1)))  # in the order of the index
             self._delete_entries(entries)
         return bool(receipts)
 
@@ -239,7 +240,7 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         """Execute a statement that adds receipts. Only warn if the role is not allowed to.
 
         Args:
-            prefix: the first word of each bundle.
+            prefix: the first word of each bundle; empty for single receipts.
         """
 
     @abstractmethod

@@ -290,9 +290,10 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     def _session(self) -> Iterator[_Conn]:
         with database_errors(f"working on the rows of {self._table.display_name}"):
             conn = self._connected()
-            self._table = located(conn, self._table)  # `bridge init` may have run meanwhile
-            for state in self._states:
-                state.locate(conn)
+            # Until there is a schema of bridge's own, `bridge init` may create it at any time.
+            if self._table.own_schema is None or self._table.is_pattern:
+                for state in self._states:
+                    self._table = state.locate(conn)
             yield conn
 
     def _prepare(self, conn: _Conn, /) -> None:
