@@ -108,6 +108,9 @@ def test_the_receipts_of_kept_rows_stay_bundled_until_these_are_due(stage):
     assert left_by_clean_up(outbox) == ["future", "young"]
     assert [entry[:5] for (entry,) in outbox.sql(f"{entries}bridge_before")] == ["reads"] * 3
 
+    with table_of(outbox) as table:
+        table.add_receipts([(1, orphan := "0" * 32)])
+        assert table.orphans(2**62, 10) == [orphan]
     outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key = 'young'")
     assert left_by_clean_up(outbox) == ["future"]
     outbox.configure_for(log=True, delete_after_ms=0, records={"timestamp": "publish"})

@@ -220,7 +220,8 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
 
     def delete_receipts(self, keys: Sequence[str]) -> None:
         if self._reads_log:
-            self._delete_entries([*keys, *(RECEIPT_PREFIX + key for key in keys)])
+            listed = keys if self._rows("first_of_backfill") else ()
+            self._delete_entries([*listed, *(RECEIPT_PREFIX + key for key in keys)])
 
     def highest_read(self, position: Position) -> int:
         if isinstance(position, BackfillPosition) and position.after is None:

@@ -37,7 +37,7 @@ GIVE_WAY_MS = 60_000.0
 """How long it rests during a backlog. If that lasts longer, the table must not grow unchecked."""
 
 _HURRIED_ROWS = 10_000
-_HURRIED_POLL_MS = 250.0
+_HURRIED_POLL_MS = 100.0
 _BACKLOG_POLL_MS = 100.0
 _SPLIT_PAUSE_MS = 10.0
 
@@ -46,6 +46,9 @@ RETRY_MS = 600_000.0
 
 ORPHANS_PERIOD_MS = 3_600_000.0
 """How often to delete the receipts of rows that the application has deleted or changed."""
+
+_RECEIPTS = 5_000
+"""Receipts that are deleted at once. No writer waits for those."""
 
 _ORPHANS = 200_000
 
@@ -126,6 +129,7 @@ class TableCleaner(PurgerThread):
         # Without its tombstone's row, an older row that stays would look like its key's state.
         self._keeps_tombstones = True
         self._scan_ms = 0.0
+        self._spent: list[str] = []  # the keys of deleted rows, whose receipts can go
         self._refused: set[tuple[Any, ...]] = set()
         self._refusal: str | None = None
         self._retry_due_ms = self._orphans_due_ms = self._search_due_ms = 0.0
@@ -215,7 +219,10 @@ class TableCleaner(PurgerThread):
             return self._pause_for_cursors(listing)
         self._split_bundles(table)
         self._waiting = None
-        judged = [*listing.proven, *self._with_receipts(table, listing.unproven)]
+        judged, lacking = [*listing.proven], []
+        for row in listing.unproven:
+            (lacking if self._why_kept(row) else judged).append(row)
+        judged += self._with_receipts(table, lacking)
         if self._stopping:
             return 0.0
         if listing.is_complete and self._proof.has_tombstones:
@@ -226,6 +233,7 @@ class TableCleaner(PurgerThread):
         deleted = self._report.deleted
         for rows in self._batches([row for why, row in verdicts if why is None]):
             listing.kept.update(self._delete(table, rows))
+        self._delete_spent(table)
         self._report_unproven([row for why, row in verdicts if why == "unproven"])
         self._delete_orphans(table, self._proof)
         return self._succeed(listing, has_deleted=self._report.deleted > deleted)
@@ -276,9 +284,14 @@ class TableCleaner(PurgerThread):
         _log.debug("table_cleaned", rows=count)
         # Several receipts may be those of several rows. They become orphans after the last one.
         keys = [row.key for row in rows if len(row.numbers) == 1]
-        if keys and count == len(rows):  # else some of them are still needed
-            table.delete_receipts(keys)
+        if count == len(rows):  # else some of them are still needed
+            self._spent += keys
         return []
+
+    def _delete_spent(self, table: OutboxTable) -> None:
+        keys, self._spent = sorted(self._spent), []
+        for first in range(0, len(keys), _RECEIPTS):
+            table.delete_receipts(keys[first : first + _RECEIPTS])
 
     def _note_refusal(self, row: OldRow, error: RowRefusedError) -> None:
         if not self._refused:
@@ -336,14 +349,14 @@ class TableCleaner(PurgerThread):
             self._stored = report
 
     def _batches(self, items: Sequence[T]) -> Iterator[Sequence[T]]:
-        """Yield the items of each transaction, and leave half of the time to others."""
+        """Yield the items of each transaction, and leave a third of the time to others."""
         for first in range(0, len(items), DELETED_ROWS):
             self._give_way()
             if self._stopping:
                 return
             began_ms = self._runtime.clock_ms()
             yield items[first : first + DELETED_ROWS]
-            self._runtime.pause(self._runtime.clock_ms() - began_ms)
+            self._runtime.pause((self._runtime.clock_ms() - began_ms) / 2)
 
     def _give_way(self) -> None:
         while self._has_backlog():
@@ -356,6 +369,6 @@ class TableCleaner(PurgerThread):
         self._rested_ms = 0.0
 
     def _drop(self) -> None:
-        table, self._table, self._waiting = self._table, None, None
+        table, self._table, self._waiting, self._spent = self._table, None, None, []
         if table is not None:
             table.close()

@@ -145,6 +145,11 @@ SELECT %(app)s, %(journal)s, CONCAT(%(receipt)s, digest), -number
 FROM JSON_TABLE(%(receipts)s, '$[*]' COLUMNS (number BIGINT PATH '$[0]',
                                               digest CHAR(32) CHARACTER SET utf8mb4 PATH '$[1]')) AS sent
 
+-- name: first_of_backfill
+-- A bare digest sorts before all receipts.
+SELECT persistence_id FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id < %(receipt)s LIMIT 1
+
 -- name: delete_receipts
 -- With an IN list, MariaDB may scan all receipts, and fail at one that is being written.
 DELETE noted
@@ -153,15 +158,17 @@ STRAIGHT_JOIN bridge_before AS noted FORCE INDEX (PRIMARY)
 WHERE noted.app = %(app)s AND noted.journal = %(journal)s AND noted.persistence_id = listed.entry COLLATE {collation}
 
 -- name: has_orphans
-SELECT COUNT(DISTINCT persistence_id) > (SELECT COUNT(*) FROM {journal_table}) FROM bridge_before
-WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(receipt)s
+-- A receipt or a bundle has one digest for each 33 characters.
+SELECT SUM(LENGTH(persistence_id) DIV 33) > (SELECT COUNT(*) FROM {journal_table})
+FROM (SELECT DISTINCT persistence_id FROM bridge_before
+      WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(receipt)s) AS entries
 
 -- name: orphans
 -- Unlike an anti join, this has no plan that scans the table once for each receipt.
 SELECT digest
 FROM (SELECT RIGHT(persistence_id, 32) AS digest, TRUE AS is_receipt FROM bridge_before
       WHERE app = %(app)s AND journal = %(journal)s AND persistence_id > %(receipt)s
-        AND -sequence_nr <= %(up_to)s
+        AND persistence_id < 'reads' AND -sequence_nr <= %(up_to)s
       UNION ALL SELECT {key} COLLATE {collation}, FALSE FROM {journal_table} AS raw) AS digests
 GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
 

@@ -140,20 +140,28 @@ INSERT INTO {before}
 SELECT {app}, {reader}, {receipt} || (pair ->> 1), -(pair ->> 0)::bigint, -(pair ->> 0)::bigint
 FROM jsonb_array_elements(%(receipts)s::jsonb) AS pair ON CONFLICT DO NOTHING
 
+-- name: first_of_backfill
+-- A bare digest sorts before all receipts.
+SELECT persistence_id FROM {before} WHERE app = {app} AND journal = {reader} AND persistence_id < {receipt}
+ORDER BY persistence_id LIMIT 1
+
 -- name: delete_receipts
 DELETE FROM {before}
 WHERE app = {app} AND journal = {reader} AND persistence_id = ANY (%(entries)s::text[])
 
 -- name: orphans
--- The counts spare the digests. Unlike an anti join, EXCEPT has no plan that scans the table once for
--- each receipt.
+-- The counts spare the digests; a bundle has one for each 33 characters. Unlike an anti join, EXCEPT has
+-- no plan that scans the table once for each receipt.
 WITH receipts AS (
   SELECT right(persistence_id, 32) AS digest, -first_nr AS number FROM {before}
   WHERE app = {app} AND journal = {reader} AND starts_with(persistence_id, {receipt}))
 SELECT digest
 FROM (SELECT digest FROM receipts WHERE number <= %(up_to)s
       EXCEPT SELECT {key} FROM {journal} AS raw) AS orphans
-WHERE (SELECT count(DISTINCT digest) FROM receipts) > (SELECT count(*) FROM {journal})
+WHERE (SELECT count(DISTINCT digest) FROM receipts)
+      + (SELECT coalesce(sum(length(rtrim(persistence_id)) / 33), 0) FROM {before}
+         WHERE app = {app} AND journal = {reader} AND persistence_id > 'reads' AND first_nr < 0)
+      > (SELECT count(*) FROM {journal})
 LIMIT %(limit)s
 
 -- name: snapshot
@@ -164,5 +172,7 @@ SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint
 
 -- name: settings
 -- No writer waits long for a row that this transaction has deleted, even if the relay freezes.
+-- The rows were just read, so their pages are cached. Else the planner would scan a table for each batch.
 SELECT set_config('lock_timeout', '100ms', true), set_config('synchronous_commit', 'off', true),
-       set_config('idle_in_transaction_session_timeout', '10s', true)
+       set_config('idle_in_transaction_session_timeout', '10s', true),
+       set_config('random_page_cost', '0.1', true)
