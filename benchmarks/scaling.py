@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
-from benchmarks.harness.backlog import measure_drain
+from benchmarks.harness.backlog import measure_whole_drain
 from benchmarks.harness.outbox import PlainOutbox, Workload
 from benchmarks.harness.publishers import Pipeline, Publisher, deploy_bridge
 from benchmarks.harness.report import table
@@ -24,6 +24,8 @@ from tests.services import KafkaBroker
 __all__: list[str] = []
 
 _BASE = "base"
+_START_BYTES = 200_000
+"""More than a relay fetches before its first rows."""
 _TOPICS = 3
 _PARTITIONS = 4
 """Each number of shards divides it."""
@@ -92,7 +94,9 @@ def _measure(
 
         with open_trial(database, kafka, deploy, case.workload) as trial:
             before = meter.received
-            drain = measure_drain(trial, case.rows)
+            drain = measure_whole_drain(
+                trial, case.rows, lambda: meter.received > before + _START_BYTES
+            )
             fetched_mb = (meter.received - before) / 2**20
     seconds, cpu_s = case.rows / drain.rows_per_s, case.rows * drain.cpu_us / 1e6
     return _Cost(seconds, cpu_s, drain.peak_mb, fetched_mb)

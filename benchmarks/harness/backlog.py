@@ -2,14 +2,21 @@
 
 import time
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from benchmarks.harness.outbox import fill, open_cursor
 from benchmarks.harness.trial import Trial, Watchdog
 from benchmarks.usage import cpu_seconds, peak_mb
 
-__all__ = ["Drain", "Sample", "drain_of", "measure_drain", "measure_emptying"]
+__all__ = [
+    "Drain",
+    "Sample",
+    "drain_of",
+    "measure_drain",
+    "measure_emptying",
+    "measure_whole_drain",
+]
 
 _COUNT_S = 0.5
 _SAMPLE_S = 0.025
@@ -67,12 +74,32 @@ def measure_emptying(trial: Trial, rows: int) -> Emptying:
     return Emptying(*_checked_drain(trial, rows, samples), rows / seconds)
 
 
+def measure_whole_drain(trial: Trial, rows: int, is_reading: Callable[[], bool]) -> Drain:
+    """Measure a drain from the publisher's first read.
+
+    By its first record, a relay has read and encoded further pages. `measure_drain` leaves that
+    work out, which favours a short backlog over a long one.
+    """
+    first: list[tuple[float, float]] = []
+
+    def note_first_read() -> None:
+        if not first and is_reading():
+            first.append((time.monotonic(), cpu_seconds(trial.publisher.pid)))
+
+    samples = _sample_drain(trial, rows, note_first_read)
+    [(began_s, cpu_s)], last = first, samples[-1]
+    memory_mb = _checked_drain(trial, rows, samples).peak_mb
+    return Drain(rows / (last.time_s - began_s), 1e6 * (last.cpu_s - cpu_s) / rows, memory_mb)
+
+
 def _checked_drain(trial: Trial, rows: int, samples: Sequence[Sample]) -> Drain:
     records = trial.topics.record_offsets(trial.first_row + rows)
     return drain_of(samples, records, peak_mb(trial.publisher.pid))
 
 
-def _sample_drain(trial: Trial, rows: int) -> list[Sample]:
+def _sample_drain(
+    trial: Trial, rows: int, meanwhile: Callable[[], None] = lambda: None
+) -> list[Sample]:
     trial.publisher.stop()
     fill(trial.url, trial.workload, range(trial.first_row, trial.first_row + rows))
     period_s = max(_SAMPLE_S, _SAMPLE_S_PER_PARTITION * len(trial.topics.partitions))
@@ -82,6 +109,7 @@ def _sample_drain(trial: Trial, rows: int) -> list[Sample]:
     watchdog = Watchdog(trial.publisher)
     while sum(samples[-1].offsets) < least_sum or time.monotonic() < samples[-1].time_s + _QUIET_S:
         time.sleep(period_s)
+        meanwhile()
         offsets = trial.topics.stable_offsets()
         if offsets != samples[-1].offsets:
             samples.append(Sample(time.monotonic(), cpu_seconds(trial.publisher.pid), offsets))

@@ -5,7 +5,7 @@ thread notes which rows are gone, and then where the partitions end.
 """
 
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from typing import Any, NamedTuple
 
@@ -14,11 +14,11 @@ import pymysql
 
 from tests.hostile.cleaned import is_cleaned
 from tests.hostile.consumer import Ends, TopicReader
-from tests.hostile.events import EventId
+from tests.hostile.events import EventId, Record
 from tests.integration.stage import Stage, event_ids
 from tests.waiting import wait_until
 
-__all__ = ["deletions_checked"]
+__all__ = ["Sample", "deleted_early", "deletions_checked"]
 
 _EMPTY_LIMIT_S = 180.0
 _PERIOD_S = 0.5
@@ -31,7 +31,7 @@ GROUP BY persistence_id"""
 _OUTAGES = (psycopg.Error, pymysql.Error, TimeoutError, AssertionError)
 
 
-class _Sample(NamedTuple):
+class Sample(NamedTuple):
     """The last deleted event of each entity. Its earlier events have lower offsets."""
 
     deleted: Mapping[str, int]
@@ -50,7 +50,7 @@ def deletions_checked(stage: Stage) -> Iterator[None]:
     if not is_cleaned(stage.target):
         yield
         return
-    samples, stopped = list[_Sample](), threading.Event()
+    samples, stopped = list[Sample](), threading.Event()
     thread = threading.Thread(target=_watch, args=(stage, samples, stopped), daemon=True)
     thread.start()
     try:
@@ -62,17 +62,17 @@ def deletions_checked(stage: Stage) -> Iterator[None]:
     finally:
         stopped.set()
         thread.join()
-    early = _deleted_early(stage, samples)
+    early = deleted_early(stage.records(), samples)
     assert not early, f"deleted before their records: {early[:5]}"
 
 
-def _watch(stage: Stage, samples: list[_Sample], stopped: threading.Event) -> None:
+def _watch(stage: Stage, samples: list[Sample], stopped: threading.Event) -> None:
     reader = TopicReader(stage.servers, f"{stage.app}.")
     while not stopped.wait(_PERIOD_S):
         with suppress(*_OUTAGES):
             deleted = dict(_query(stage, _LAST_DELETED))
             if ends := reader.high_watermarks():
-                samples.append(_Sample(deleted, ends))
+                samples.append(Sample(deleted, ends))
 
 
 def _query(stage: Stage, statement: str) -> list[Any]:
@@ -81,8 +81,9 @@ def _query(stage: Stage, statement: str) -> list[Any]:
         return list(connection.execute(statement))
 
 
-def _deleted_early(stage: Stage, samples: list[_Sample]) -> list[str]:
-    records = [record for record in stage.records() if "ce_id" in dict(record.headers)]
+def deleted_early(found: Iterable[Record], samples: Iterable[Sample]) -> list[str]:
+    """Name the events that were deleted before all their records were written."""
+    records = [record for record in found if "ce_id" in dict(record.headers)]
     places: dict[EventId, list[tuple[tuple[str, int], int]]] = {}
     for event, record in zip(event_ids(records), records, strict=True):
         places.setdefault(event, []).append(((record.topic, record.partition), record.offset))

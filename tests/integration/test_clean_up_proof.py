@@ -11,6 +11,7 @@ from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
+from tests.integration.backups import lose_log
 from tests.integration.cleaning import (
     clean_up,
     cleaner_of,
@@ -271,3 +272,19 @@ def test_no_row_is_deleted_while_one_shard_lags(on_postgres, log):
         shards.driver(1).run()
         cleaner.step()
     assert outbox.keys_in_table() == keys
+
+
+def test_kept_rows_are_still_deleted_after_the_steps_for_a_lost_slot(on_postgres):
+    outbox = on_postgres
+    outbox.add("backfill")
+    outbox.configure_for(log=True, delete_after_ms=86_400_000)
+    outbox.bridge.call("init")
+    outbox.add("published")
+    outbox.drain()
+    outbox.add("unpublished")
+    lose_log(outbox)
+    outbox.bridge.call("init")
+    outbox.bridge.call("cursors", "reanchor", "--drop-events", "--yes")
+    outbox.sql("UPDATE outbox SET created_at = '2020-01-01'")
+    assert left_by_clean_up(outbox) == []
+    assert outbox.consumed() == outbox.written
