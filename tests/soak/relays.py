@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from statistics import fmean
 
 from tests.chaos.deliveries import Deliveries
 from tests.hostile.cleaned import is_cleaned
@@ -22,7 +23,7 @@ class WatchedRelay:
     """A journal's relay. A restart would hide a leak, so it must not exit.
 
     Attributes:
-        others: further relays of the journal. Shards move between them, so their usage is added.
+        others: further relays of the journal. Shards move between them, so usage is their mean.
         samples: its usage after each outage, once it works again.
     """
 
@@ -43,9 +44,9 @@ class WatchedRelay:
             process.check_alive()
 
     def usage(self) -> Usage:
-        """Return what the processes hold now."""
+        """Return what a process holds now."""
         each = (usage_of(process.pid) for process in (self.process, *self.others))
-        return Usage(*map(sum, zip(*each, strict=True)))
+        return Usage(*map(fmean, zip(*each, strict=True)))
 
     def logged(self, event: str) -> int:
         """Return how often it has logged an event."""
