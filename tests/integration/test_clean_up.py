@@ -281,3 +281,18 @@ def test_on_mysql_the_clean_up_waits_for_no_row_while_it_holds_another(outbox):
         assert outbox.sql(waits) == before
         writer.commit()
         assert table.delete(rows) == 6
+
+
+@either_way
+@pytest.mark.sampled
+def test_check_warns_of_rows_without_a_time_and_its_hint_frees_them(outbox, log):
+    outbox.configure_for(
+        log=log, delete_after_ms=_HOUR_MS, columns={"timestamp": "sent_at", "sent": False}
+    )
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    assert "`columns.timestamp` is NULL" in outbox.bridge.call("check", "--connect")
+    outbox.sql("UPDATE outbox SET sent_at = '2020-01-01'")
+    assert "is NULL" not in outbox.bridge.call("check", "--connect")
+    assert left_by_clean_up(outbox) == []

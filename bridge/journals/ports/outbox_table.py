@@ -84,6 +84,9 @@ class OutboxTable(Protocol):
     def head(self, rows: Sequence[OldRow]) -> Position:
         """Return a position that a cursor passes only once it has read these rows."""
 
+    def has_rows_without_time(self) -> bool:
+        """Return whether an event has NULL as its time, and so never becomes old."""
+
     def with_receipts(self, rows: Sequence[OldRow]) -> Sequence[OldRow]:
         """Return the rows with the numbers that a log's reader has recorded by now."""
 

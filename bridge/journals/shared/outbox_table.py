@@ -171,6 +171,9 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
     def overtaken_keys(self) -> Sequence[tuple[str, tuple[str, ...]]]:
         return [(key, self._read_tags(tags) or ()) for key, tags in self._overtaken()]
 
+    def has_rows_without_time(self) -> bool:
+        return bool(self._age_ms and self._rows("row_without_time"))
+
     def with_receipts(self, rows: Sequence[OldRow]) -> Sequence[OldRow]:
         if not self._reads_log:
             return rows

@@ -92,6 +92,7 @@ def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
     try:
         with closing(open_outbox_table(context.config, context.name)) as table:
             table.delete(list(table.old_rows(0)))
+            lacks_times = table.has_rows_without_time()
     except BridgeError as e:
         if e.code != "database-privilege":
             raise
@@ -99,6 +100,9 @@ def _check_clean_up(context: JournalContext) -> Iterator[CheckResult]:
         raise SetupError(e.what, hint, code=e.code) from e
     about = f"journal {context.name}"
     yield CheckResult("ok", about, "published rows can be deleted from its table")
+    if lacks_times:
+        what = "the clean-up never deletes the rows whose `columns.timestamp` is NULL"
+        yield CheckResult("warning", about, what, "set their time, and give the column a default")
     if (report := clean_up_report(context)) and report.kept.get("refused") and report.error:
         what = f"the clean-up keeps {report.kept['refused']} rows: {report.error}"
         yield CheckResult("warning", about, what, report.hint)

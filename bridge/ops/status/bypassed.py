@@ -56,6 +56,7 @@ def bypassed_finding(journal: str, rows: UnseenRows) -> Finding | None:
             f"{counted} bypassed the trigger and will not be relayed, or their key, event id or "
             "payload was changed after their insert",
             "`bridge init` repairs a disabled trigger and copies such rows. If `bridge verify` "
-            "still lists them, delete them and insert them again",
+            "still lists them, delete them. Insert again only those that were never published: "
+            "a changed row was, with its first values",
         )
     return None

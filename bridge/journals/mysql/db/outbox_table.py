@@ -46,6 +46,7 @@ from bridge.journals.shared.outbox_table import (
 )
 from bridge.journals.shared.rows.mapper import distinct_tags
 from bridge.journals.shared.rows.raw import SIZE, TEXTS, RawRow
+from bridge.layouts import reference
 
 __all__ = ["MysqlOutboxTable", "no_primary_key"]
 
@@ -257,6 +258,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "payload": row.payload,
             "is_event": row.is_event,
             "is_old": self._is_old(row),
+            "time_column": f"raw.{quoted(reference(self._table.layout.timestamp or '').column)}",
             "collation": exact_collation(session),
         }
         if name in _DELETIONS:

@@ -56,6 +56,9 @@ AND {column} > '1970-01-02' AND {time} < UNIX_TIMESTAMP(NOW(6)) * 1000 - %(age_m
 -- name: older_text
 {time} BETWEEN 1 AND UNIX_TIMESTAMP() * 1000 - %(age_ms)s
 
+-- name: row_without_time
+SELECT TRUE FROM {journal_table} AS raw WHERE {time_column} IS NULL AND {is_event} LIMIT 1
+
 -- name: old_logged_rows
 -- A payload that is NULL or JSON's null may be a tombstone.
 SELECT {primary_key}, NULL, {key}, CONVERT(LEFT({event_id}, 100) USING binary),

@@ -272,6 +272,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
             "outbox": parameter_safe(table.read_schema, table.read_table),
             "payload": parameter_safe("raw", reference(table.layout.payload).column),
             "purged": parameter_safe(table.home, PURGED_TABLE),
+            "time_column": parameter_safe("raw", reference(table.layout.timestamp or "").column),
             "is_old": self._is_old(with_parameters(sql.SQL(columns["timestamp"]))),
         }
         number = "backfill_number" if self._reads_log else "copied_number"

@@ -39,6 +39,9 @@ AND {time} < extract(epoch FROM now()) * 1000 - %(age_ms)s
 -- name: older_text
 {time} BETWEEN 1 AND (extract(epoch FROM now()) * 1000)::bigint - %(age_ms)s
 
+-- name: row_without_time
+SELECT true FROM {journal} AS raw WHERE {time_column} IS NULL AND {is_event} LIMIT 1
+
 -- name: old_copied_rows
 -- A payload that is NULL or JSON's null may be a tombstone. Its size spares reading the large ones.
 SELECT raw.tableoid::bigint, raw.ctid::text, raw.xmin::text, {key}, left({event_id}, 100), {id},
