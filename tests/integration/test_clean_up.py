@@ -238,9 +238,7 @@ def test_check_tries_the_privilege_that_init_grants(outbox, log):
 @pytest.mark.sampled
 def test_a_table_whose_event_id_is_not_its_primary_key_is_cleaned(outbox, log):
     """Only then does the clean-up search the table for repeated ids."""
-    unique = "gen_random_uuid()" if outbox.is_postgres else "(UUID())"
-    outbox.sql(f"ALTER TABLE outbox ADD event_id char(36) NOT NULL DEFAULT {unique}")
-    outbox.configure_for(log=log, delete_after_ms=0, columns={"event_id": "event_id"})
+    outbox.configure_for(log=log, delete_after_ms=0, columns={"event_id": "message_key"})
     outbox.bridge.call("init")
     outbox.add("a", "b")
     assert left_by_clean_up(outbox) == []
