@@ -37,6 +37,8 @@ GIVE_WAY_MS = 60_000.0
 """How long it rests during a backlog. If that lasts longer, the table must not grow unchecked."""
 
 _HURRIED_ROWS = 10_000
+"""A listing of so many rows asks idle shards to commit."""
+
 _HURRIED_POLL_MS = 100.0
 _BACKLOG_POLL_MS = 100.0
 _SPLIT_PAUSE_MS = 10.0
@@ -89,6 +91,7 @@ class _Listing:
     unproven: list[OldRow] = field(default_factory=list)
     kept: Counter[KeptBecause] = field(default_factory=Counter)
     is_complete: bool = True
+    ended_ms: float = 0.0
 
 
 class TableCleaner(PurgerThread):
@@ -192,7 +195,8 @@ class TableCleaner(PurgerThread):
             else:
                 listing.kept[why] += 1
         listing.is_complete &= count < self._limit
-        self._scan_ms = self._runtime.clock_ms() - began_ms
+        listing.ended_ms = self._runtime.clock_ms()
+        self._scan_ms = listing.ended_ms - began_ms
         if not count and self._runtime.clock_ms() < self._orphans_due_ms:
             return self._succeed(listing, has_deleted=False)
         self._waiting = listing, table.head([*listing.proven, *listing.unproven])
@@ -203,7 +207,8 @@ class TableCleaner(PurgerThread):
         if len(listing.proven) + len(listing.unproven) < _HURRIED_ROWS:
             return POLL_MS
         self._request_commits()
-        return _HURRIED_POLL_MS
+        waited_ms = self._runtime.clock_ms() - listing.ended_ms  # a shard may be paused
+        return min(POLL_MS, max(_HURRIED_POLL_MS, waited_ms / 2))
 
     def _why_kept(self, row: OldRow) -> KeptBecause | None:
         why = self._proof.why_kept(row) if self._proof else "unproven"

@@ -307,3 +307,13 @@ def test_idle_cursors_are_hurried_only_for_many_rows(monkeypatch, rows, requests
     stage = _Stage([_row(n) for n in range(1, rows + 1)], request_commits=lambda: made.append(1))
     stage.table.lsn = 5
     assert (len(stage.rounds()), len(made)) == (rows, requests)
+
+
+def test_cursors_that_stand_still_are_read_ever_less_often(monkeypatch):
+    monkeypatch.setattr(table_cleaner, "_HURRIED_ROWS", 1)
+    stage, pauses = _Stage([_row(1)]), []
+    stage.table.lsn = 5
+    for _ in range(10):
+        pauses.append(stage.cleaner.step())
+        stage.clock.now_ms += pauses[-1]
+    assert (pauses[0], pauses[-1]) == (100, table_cleaner.POLL_MS)
