@@ -132,6 +132,7 @@ class TableCleaner(PurgerThread):
         # Without its tombstone's row, an older row that stays would look like its key's state.
         self._keeps_tombstones = True
         self._scan_ms = 0.0
+        self._is_behind = False  # the last round has left rows to the next
         self._spent: list[str] = []  # the keys of deleted rows, whose receipts can go
         self._refused: set[tuple[Any, ...]] = set()
         self._refusal: str | None = None
@@ -204,7 +205,7 @@ class TableCleaner(PurgerThread):
 
     def _pause_for_cursors(self, listing: _Listing) -> float:
         """An idle shard commits only every 10 s, which is too slow for the rows of a backlog."""
-        if len(listing.proven) + len(listing.unproven) < _HURRIED_ROWS:
+        if len(listing.proven) + len(listing.unproven) < _HURRIED_ROWS and not self._is_behind:
             return POLL_MS
         self._request_commits()
         waited_ms = self._runtime.clock_ms() - listing.ended_ms  # a shard may be paused
@@ -317,7 +318,8 @@ class TableCleaner(PurgerThread):
             error=self._refusal if kept["refused"] else None,
             hint=_REFUSED_HINT if kept["refused"] else None,
         )
-        if not listing.is_complete and (has_deleted or self._limit > limit):
+        self._is_behind = not listing.is_complete and (has_deleted or self._limit > limit)
+        if self._is_behind:
             return 0.0
         if self._runtime.clock_ms() >= self._retry_due_ms:
             self._refused.clear()

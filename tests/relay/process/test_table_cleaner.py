@@ -309,6 +309,13 @@ def test_idle_cursors_are_hurried_only_for_many_rows(monkeypatch, rows, requests
     assert (len(stage.rounds()), len(made)) == (rows, requests)
 
 
+def test_idle_cursors_are_hurried_for_the_last_rows_of_a_backlog(monkeypatch):
+    monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 2)
+    made = []
+    stage = _Stage([_row(1), _row(2), _row(3)], request_commits=lambda: made.append(1))
+    assert (stage.rounds(2), len(made)) == ([], 1)
+
+
 def test_cursors_that_stand_still_are_read_ever_less_often(monkeypatch):
     monkeypatch.setattr(table_cleaner, "_HURRIED_ROWS", 1)
     stage, pauses = _Stage([_row(1)]), []
