@@ -88,3 +88,23 @@ def test_1_0_0_and_this_release_delete_on_each_others_receipts(
         finally:
             relay.terminate()
     assert set(outbox.written) - set(outbox.consumed()) == {"left out"}
+
+
+@pytest.mark.parametrize("released", ["1.0.0"], indirect=True)
+@pytest.mark.servers
+def test_1_0_0_and_this_release_go_on_after_each_others_purges(
+    request, released, tmp_path, kafka, app
+):
+    """With the trigger on MariaDB, the two record purged copies in different places."""
+    outbox = PolledOutbox(tmp_path, url_of(request, "mariadb"), kafka.bootstrap_servers, app)
+    old = partial(run_released, released, outbox.bridge)
+    outbox.configure_for(log=False, delete_after_ms=0)
+    old("init")
+    for relay in (old, outbox.bridge.run, old, outbox.bridge.run):
+        outbox.add("a", "b")
+        relay("relay", "--until-caught-up")
+    assert outbox.sql("SELECT count(*) FROM bridge_purged") != [(0,)]
+    assert outbox.sql("SELECT value FROM bridge_state WHERE `key` = 'purged_numbers'")
+    assert left_by_clean_up(outbox) == []
+    assert outbox.consumed() == outbox.written
+    outbox.bridge.call("verify")
