@@ -225,7 +225,7 @@ class TableCleaner(PurgerThread):
             return self._pause_for_cursors(listing)
         self._split_bundles(table)
         self._waiting = None
-        judged, lacking = [*listing.proven], []
+        judged, lacking = [*listing.proven], list[OldRow]()
         for row in listing.unproven:
             (lacking if self._why_kept(row) else judged).append(row)
         judged += self._with_receipts(table, lacking)
