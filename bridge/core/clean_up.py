@@ -10,6 +10,7 @@ import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from fnmatch import fnmatchcase
+from functools import lru_cache
 from typing import Any, Final, Literal, NamedTuple, Self
 
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
@@ -62,11 +63,15 @@ class TagFilter(NamedTuple):
 
     def publishes(self, tags: Sequence[str]) -> bool:
         """Return whether an event with these tags is published, with none of them left out."""
-        return self.everything or (bool(tags) and all(map(self._has_topic, tags)))
+        return self.everything or _have_topics(self.include, self.exclude, tuple(tags))
 
-    def _has_topic(self, tag: str) -> bool:
-        is_excluded = any(fnmatchcase(tag, glob) for glob in self.exclude)
-        return not is_excluded and any(fnmatchcase(tag, glob) for glob in self.include)
+
+@lru_cache(maxsize=1_024)  # each row of a backlog asks several times
+def _have_topics(include: tuple[str, ...], exclude: tuple[str, ...], tags: tuple[str, ...]) -> bool:
+    def matches(tag: str, globs: tuple[str, ...]) -> bool:
+        return any(fnmatchcase(tag, glob) for glob in globs)
+
+    return bool(tags) and all(matches(tag, include) and not matches(tag, exclude) for tag in tags)
 
 
 NO_TAGS: Final = TagFilter(include=())
@@ -138,7 +143,9 @@ class DeletionProof:
         """Return why a row must stay; None if it may be deleted."""
         if self._same_entity(row, self.parked):
             return "parked"
-        if row.is_sent or any(self._is_verified(number, row.tags) for number in row.numbers):
+        if row.is_sent:
+            return None
+        if self.verified and any(self._is_verified(number, row.tags) for number in row.numbers):
             return None
         if not all(history.current.publishes(row.tags) for history in self.histories):
             return "filtered"

@@ -209,7 +209,7 @@ class TableCleaner(PurgerThread):
             return POLL_MS
         self._request_commits()
         waited_ms = self._runtime.clock_ms() - listing.ended_ms  # a shard may be paused
-        return min(POLL_MS, max(_HURRIED_POLL_MS, waited_ms / 2))
+        return min(POLL_MS, max(_HURRIED_POLL_MS, waited_ms / 10))
 
     def _why_kept(self, row: OldRow) -> KeptBecause | None:
         why = self._proof.why_kept(row) if self._proof else "unproven"
@@ -356,14 +356,14 @@ class TableCleaner(PurgerThread):
             self._stored = report
 
     def _batches(self, items: Sequence[T]) -> Iterator[Sequence[T]]:
-        """Yield the items of each transaction, and leave a third of the time to others."""
+        """Yield the items of each transaction, and leave a fifth of the time to others."""
         for first in range(0, len(items), DELETED_ROWS):
             self._give_way()
             if self._stopping:
                 return
             began_ms = self._runtime.clock_ms()
             yield items[first : first + DELETED_ROWS]
-            self._runtime.pause((self._runtime.clock_ms() - began_ms) / 2)
+            self._runtime.pause((self._runtime.clock_ms() - began_ms) / 4)
 
     def _give_way(self) -> None:
         while self._has_backlog():
