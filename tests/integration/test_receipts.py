@@ -9,6 +9,7 @@ import pytest
 from sqlalchemy import make_url, text
 
 from bridge.config import load_config
+from bridge.core.model.rows import JournalRow
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.ops.context import JournalContext
 from bridge.relay.process.table_cleaner import DELETED_ROWS
@@ -115,6 +116,26 @@ def test_the_receipts_of_kept_rows_stay_bundled_until_these_are_due(stage):
     assert left_by_clean_up(outbox) == ["future"]
     outbox.configure_for(log=True, delete_after_ms=0, records={"timestamp": "publish"})
     assert left_by_clean_up(outbox) == []
+
+
+@pytest.mark.parametrize("count", [1, 1_000], ids=["single", "bundled"])
+def test_receipts_survive_a_crash_of_a_server_that_commits_asynchronously(
+    count, tmp_path, private_postgres, kafka, app
+):
+    server = private_postgres({"synchronous_commit": "off", "wal_writer_delay": "10s"})
+    stage = OutboxStage(tmp_path, server.create_database(), kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    before = _install(stage)
+    stage.sql("CHECKPOINT")
+    events = [
+        JournalRow("k", 10**15 + n, b"{}", ("order",), 0, None, "", (("id", str(n)),), ())
+        for n in range(count)
+    ]
+    with table_of(stage) as table:
+        table.prepare_receipts(events)()
+        server.kill()
+    server.start()
+    assert stage.sql(f"SELECT sum(length(rtrim(persistence_id)) / 33) FROM {before}") == [(count,)]
 
 
 def test_a_relay_that_is_killed_before_its_receipts_has_not_committed(stage):

@@ -110,9 +110,12 @@ SELECT greatest(0, (SELECT max(first_nr) FROM {purged}),
 
 -- name: sent
 -- Events of the WAL, whose strings come in UTF-8. OFFSET keeps the payloads out of a sort.
+-- A crash must not lose receipts that a cursor has passed, even on a server that commits asynchronously.
 (SELECT number, encode({key}, 'hex') AS digest
  FROM (SELECT unnest(%(event_ids)b) AS event_id, unnest(%(ids)b) AS id,
               unnest(%(payloads)b) AS payload, unnest(%(numbers)s::bigint[]) AS number) AS events
+ WHERE (SELECT CASE current_setting('synchronous_commit')
+               WHEN 'off' THEN set_config('synchronous_commit', 'local', true) ELSE '' END) IS NOT NULL
  OFFSET 0)
 
 -- name: add_receipts
