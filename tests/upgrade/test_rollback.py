@@ -3,6 +3,7 @@
 These tests need the repository's history.
 """
 
+import re
 import subprocess
 from functools import partial
 
@@ -129,7 +130,9 @@ def test_0_3_0_ignores_the_receipts_of_the_clean_up(
 
     def receipts():
         home = "bridge_public_outbox." * stage.is_postgres
-        return stage.sql(f"SELECT 1 FROM {home}bridge_before WHERE persistence_id LIKE 'read:%'")
+        entries = stage.sql(f"SELECT persistence_id FROM {home}bridge_before")
+        texts = [entry for (entry,) in entries if entry.startswith("read")]  # also in bundles
+        return re.findall(r"(?i)\b[0-9a-f]{32}\b", " ".join(texts))
 
     stage.configure(columns=columns, delete_after_ms=86_400_000)
     stage.bridge.call("init")
