@@ -1,6 +1,11 @@
-"""ListOffsets requests: log start offset, last stable offset and high watermark."""
+"""ListOffsets requests: log start offset, last stable offset and high watermark.
 
-from collections.abc import Collection, Iterable
+A request names only partitions whose leader the client knows. For any other, librdkafka 2.16 starts
+a search on the calling thread. If a metadata response arrives meanwhile, its main thread finishes
+and frees the same search, and the process ends with SIGSEGV.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from enum import Enum
@@ -12,7 +17,13 @@ from confluent_kafka import (
     TopicCollection,
     TopicPartition,
 )
-from confluent_kafka.admin import AdminClient, ListOffsetsResultInfo, OffsetSpec
+from confluent_kafka.admin import (
+    AdminClient,
+    ListOffsetsResultInfo,
+    OffsetSpec,
+    TopicDescription,
+    TopicMetadata,
+)
 
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.kept import KEPT_LIMIT_S, kept_clients
@@ -63,7 +74,7 @@ class KafkaOffsets:
         try:
             return self._list_offsets(tps, kinds, gone=_GONE)
         except KafkaException as e:
-            # The client uses one code for "none has a leader" and "none exists".
+            # This code covers both "none has a leader" and "none exists".
             if e.args[0].code() == KafkaError._NOENT and self._are_gone({t for t, _ in tps}):
                 return {}
             raise
@@ -86,8 +97,10 @@ class KafkaOffsets:
             return found
         admin = create_client(self._settings.admin_class, self._settings.administrator())
         try:
-            _learn_leaders(admin, self._settings, {topic for topic, _ in tps})
-            found = _results(_requests(admin, tps, kinds), gone, self._settings)
+            leaderless = _learn_leaders(admin, self._settings, tps)
+            _raise_unless_gone(leaderless, gone, is_all=leaderless.keys() == set(tps))
+            led = [tp for tp in tps if tp not in leaderless]
+            found = _results(_requests(admin, led, kinds), gone, self._settings)
             self._kept.admin = admin
             return found
         finally:
@@ -108,9 +121,8 @@ class KafkaOffsets:
                 # A plain metadata request would go to the last broker used: the former leader.
                 topics = TopicCollection(list({topic for topic, _ in tps}))
                 described = admin.describe_topics(topics, request_timeout=KEPT_LIMIT_S)
-                for request in described.values():
-                    await_result(request)
-                found = _results(_requests(admin, tps, kinds, KEPT_LIMIT_S), (), self._settings)
+                if _with_leaders(map(await_result, described.values())).issuperset(tps):
+                    found = _results(_requests(admin, tps, kinds, KEPT_LIMIT_S), (), self._settings)
         finally:
             # It may keep waiting for a removed broker, or keep reporting a partition as unknown.
             if not found and self._kept.admin is admin:
@@ -165,15 +177,48 @@ def _requests(
     return {tp: [requests[one] for requests in pending] for tp, one in where.items()}
 
 
-def _learn_leaders(admin: AdminClient, settings: KafkaSettings, topics: Collection[str]) -> None:
-    """Fetch the topics' metadata, so that the client knows their leaders before ListOffsets.
+def _learn_leaders(
+    admin: AdminClient, settings: KafkaSettings, tps: Collection[PartitionId]
+) -> dict[PartitionId, KafkaError]:
+    """Fetch the metadata into the client; return the reason for each partition without a leader."""
+    names = {topic for topic, _ in tps}
+    topics: dict[str, TopicMetadata] = {}
+    if len(names) > 1:
+        topics |= fetch_metadata(admin, settings, None, CALL_TIMEOUT_S).topics
+    # The list of all topics does not say whether another one is absent, or hidden by an ACL.
+    for name in names - topics.keys():
+        topics |= fetch_metadata(admin, settings, name, CALL_TIMEOUT_S).topics
+    reasons = {tp: _why_leaderless(topics[tp[0]], tp[1]) for tp in tps}
+    return {tp: reason for tp, reason in reasons.items() if reason is not None}
 
-    The client would fetch it by itself, but sometimes misses the response and retries only after
-    three seconds (one time in 25, librdkafka 2.16).
-    """
-    fetch_metadata(
-        admin, settings, next(iter(topics)) if len(topics) == 1 else None, CALL_TIMEOUT_S
-    )
+
+def _why_leaderless(topic: TopicMetadata, partition: int) -> KafkaError | None:
+    if topic.error is not None:
+        return topic.error
+    if partition not in topic.partitions:
+        return KafkaError(KafkaError._UNKNOWN_PARTITION)
+    if topic.partitions[partition].leader < 0:
+        return KafkaError(KafkaError.LEADER_NOT_AVAILABLE)
+    return None
+
+
+def _raise_unless_gone(
+    leaderless: Mapping[PartitionId, KafkaError], gone: Collection[int], *, is_all: bool
+) -> None:
+    for tp, reason in leaderless.items():
+        if is_all:
+            raise _naming(tp, KafkaError(KafkaError._NOENT, f"No leaders found: {reason.str()}"))
+        if reason.code() not in gone:
+            raise _naming(tp, reason)
+
+
+def _with_leaders(topics: Iterable[TopicDescription]) -> set[PartitionId]:
+    return {
+        (topic.name, partition.id)
+        for topic in topics
+        for partition in topic.partitions
+        if partition.leader is not None
+    }
 
 
 def _naming(tp: PartitionId, error: KafkaError) -> KafkaException:

@@ -18,6 +18,7 @@ from bridge.kafka.admin.log_ranges import LogRangeReader, read_offset_ranges
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG, TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import stale_metadata
+from bridge.kafka.client.kept import kept_clients
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
@@ -109,6 +110,29 @@ def test_without_waiting_only_existing_partitions_are_returned(
     places = [(app, 0), (app, 1), (f"{app}-not", 0)]
     assert list(KafkaOffsets(settings).at_once(places, OffsetKind.END)) == [(app, 0)]
     assert KafkaOffsets(settings).at_once(places[2:], OffsetKind.END) == {}
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_offsets_are_requested_only_for_partitions_with_a_leader(
+    settings, topics, app, monkeypatch, is_kept
+):
+    """The client's own search for a leader can crash the process."""
+    requested = set()
+
+    class Noting(AdminClient):
+        def list_offsets(self, partitions, **options):
+            requested.update((at.topic, at.partition) for at in partitions)
+            return super().list_offsets(partitions, **options)
+
+    topics.create([app], 1, TAG_TOPIC_CONFIG)
+    monkeypatch.setattr(KafkaSettings, "admin_class", Noting)
+    offsets = KafkaOffsets(settings)
+    kept_clients(settings).admin = None
+    if is_kept:
+        offsets.of([(app, 0)], OffsetKind.END)
+    for absent in [(app, 1), (f"{app}-not", 0)]:
+        assert list(offsets.at_once([(app, 0), absent], OffsetKind.END)) == [(app, 0)]
+    assert requested == {(app, 0)}
 
 
 def test_a_partition_that_never_appears_is_named(

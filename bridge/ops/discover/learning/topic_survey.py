@@ -1,5 +1,6 @@
 """Read the last records of other producers' topics, with a consumer that joins no group."""
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -9,12 +10,11 @@ from confluent_kafka import KafkaException, TopicCollection
 from confluent_kafka.admin import AclOperation
 
 from bridge.errors import UnavailableError
-from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.lifecycle import create_client
-from bridge.kafka.client.offsets import PartitionId
+from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord, OffsetRanges, RangeReader, SilenceLimit
 
@@ -77,10 +77,9 @@ class TopicSurvey:
         Args:
             few: read only enough to see what kind of records each partition holds.
         """
-        counts = {name: self.partitions[name] for name in names}
         tails: dict[PartitionId, tuple[int, int]] = {}
-        for at, (start, end) in read_offset_ranges(self._settings, counts).items():
-            share = 0 if few else -(-_OFFSETS_PER_TOPIC // counts[at[0]])
+        for at, (start, end) in self._offset_ranges(names).items():
+            share = 0 if few else math.ceil(_OFFSETS_PER_TOPIC / self.partitions[at[0]])
             tails[at] = max(start, end - max(share, _MIN_OFFSETS)), end
         found: dict[str, list[LogRecord]] = defaultdict(list)
         kept_bytes = 0
@@ -91,6 +90,15 @@ class TopicSurvey:
             if kept_bytes > _MAX_BYTES or deadline.expired:
                 break
         return found
+
+    def _offset_ranges(self, names: Sequence[str]) -> OffsetRanges:
+        """Leave out a topic that was deleted meanwhile: it must not hide the others."""
+        partitions = [(name, number) for name in names for number in range(self.partitions[name])]
+        with kafka_errors("listing partition offsets"):
+            found = KafkaOffsets(self._settings).at_once(
+                partitions, OffsetKind.BEGIN, OffsetKind.END
+            )
+        return {at: (start.offset, end.offset) for at, (start, end) in found.items()}
 
     def _records(self, tails: OffsetRanges) -> Iterator[LogRecord]:
         if all(start == end for start, end in tails.values()):
