@@ -170,7 +170,7 @@ def revised(settings: Settings, proposal: Proposal) -> Proposal:
 def with_stand_in_payload(tables: Sequence[TableFacts], wanted: str | None) -> TableFacts | None:
     """Return an outbox table whose poller must build its values from columns, as none is a payload.
 
-    Its id stands in, because a row without a payload is parked.
+    Its id is used instead, because a row without a payload is parked.
     """
     for table in tables:
         is_meant = wanted in (table.name, str(table)) if wanted else is_outbox(table)

@@ -76,7 +76,7 @@ def discover_config(
     journal = proposal.config.journals[JOURNAL]
     advice = {
         "Proof": poller.proof,
-        "UNSURE": poller.doubts,
+        "UNSURE": poller.caveats,
         "Topics": poller.account,
         "Before `bridge init`": [*(one.remedy for one in proposal.required), *todo],
         "After `bridge init`, before the relay": poller.next_steps,

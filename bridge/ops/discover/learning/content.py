@@ -159,10 +159,10 @@ class ContentLearner:
         stamps_ns = ((pair.record.timestamp_ms or 0) * _MS_NS for pair in self._pairs)
         times_ns = (time_ns(text, zone) or 0 for text in texts)
         if max(map(abs, map(int.__sub__, times_ns, stamps_ns))) <= _SENDING_NS:
-            return Guess(keys, "the poller's time of sending; the event's own time stands in")
+            return Guess(keys, "the poller's time of sending; bridge sends the event's own time")
         if len(set(texts)) == 1:  # a constant that only looks like a time
             return None
-        return Guess(keys, "no column has this time; the event's own stands in", unsure=True)
+        return Guess(keys, "no column has this time; bridge sends the event's own", unsure=True)
 
     def _constant(self, found: Sequence[Any], present: Sequence[Any]) -> Guess | None:
         text, count = Counter(map(json_text, present)).most_common(1)[0]
@@ -188,8 +188,8 @@ def _random_id(name: str, present: Sequence[Any]) -> Guess | None:
         return None
     keys = {"from": EVENT_ID, "as": "uuid"} if are_uuids else {"from": EVENT_ID}
     if is_named and are_uuids and len(present) >= ENOUGH_RECORDS:
-        return Guess(keys, "the poller makes up an id; the event's own stands in")
-    return Guess(keys, "no column has this id; the event's own stands in", unsure=True)
+        return Guess(keys, "the poller makes up an id; bridge sends the event's own")
+    return Guess(keys, "no column has this id; bridge sends the event's own", unsure=True)
 
 
 def _constant_keys(text: str) -> dict[str, Any]:

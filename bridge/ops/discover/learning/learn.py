@@ -31,7 +31,7 @@ class Learned(NamedTuple):
     """A proposal, and sentences about what the records show but no key of it states."""
 
     proposal: Proposal
-    doubts: list[str]
+    caveats: list[str]
 
 
 def learn(settings: Settings, proposal: Proposal, evidence: Evidence) -> Learned:
@@ -50,7 +50,7 @@ class _Learner:
         self._settings = settings
         self._proposal = proposal
         self._evidence = evidence
-        self._doubts: list[str] = []
+        self._caveats: list[str] = []
 
     def run(self) -> Learned:
         self._learn_sent_mark()
@@ -63,8 +63,8 @@ class _Learner:
         self._learn_metadata()
         self._learn_headers()
         self._unmark_own_headers()
-        self._doubts += self._unseen()
-        return Learned(self._proposal, self._doubts)
+        self._caveats += self._unseen()
+        return Learned(self._proposal, self._caveats)
 
     @property
     def _layout(self) -> Layout:
@@ -99,7 +99,7 @@ class _Learner:
             return
         members = content.members()
         if names := listed(content.unexplained):
-            self._doubts.append(f"No column, path or constant gives the value's {names}.")
+            self._caveats.append(f"No column, path or constant gives the value's {names}.")
         payload = self._layout.payload
         sources = [guess.value.get("from", "") for guess in members.values()]
         if payload in sources:
@@ -129,7 +129,7 @@ class _Learner:
         evidence = self._evidence
         rule = topic_rule(evidence, self._layout)
         if rule is None:
-            self._doubts.append(f"No column decides between {listed(evidence.record_counts)}.")
+            self._caveats.append(f"No column decides between {listed(evidence.record_counts)}.")
             return
         columns = {key: one for key, one in self._proposal.columns.items() if key not in _TAG_KEYS}
         self._revise(columns=columns | rule.columns, topics=rule.topics)
@@ -147,7 +147,7 @@ class _Learner:
         if guess := partitioner_guess(self._evidence):
             self._revise(topics=self._proposal.topics | {"partitioner": guess})
         else:
-            self._doubts.append("No partitioner of bridge's puts the keys where the poller has.")
+            self._caveats.append("No partitioner of bridge's puts the keys where the poller has.")
 
     def _learn_metadata(self) -> None:
         """Find a column whose members are headers, which may have other names in each row."""
@@ -179,10 +179,10 @@ class _Learner:
             elif guess and self._may_place(name, guess):
                 headers[name] = guess
             else:
-                self._doubts.append(f"bridge cannot send the poller's header {name}.")
+                self._caveats.append(f"bridge cannot send the poller's header {name}.")
         self._set_records("headers", headers)
         if traces:
-            self._doubts.append(
+            self._caveats.append(
                 f"The poller's tracing adds {listed(traces)}. To continue traces, store their "
                 "context in the row."
             )

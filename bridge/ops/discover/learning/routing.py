@@ -91,11 +91,11 @@ def _one_topic(
 ) -> TopicRule:
     [topic], records = evidence.record_counts, len(evidence.pairs)
     unseen = evidence.unseen_values(layout.tag_column) or evidence.unseen_values(layout.event_type)
-    doubts = [f"no record shows the topic of {listed(unseen)}"] if unseen else []
+    caveats = [f"no record shows the topic of {listed(unseen)}"] if unseen else []
     for source, topic_by_value in maps.items():
         if template := _template(topic_by_value):
-            doubts.append(f'or `tags_column: {source}` with `name: "{template}"` in topics')
-    tags = Guess(topic, "; ".join(doubts), unsure=True) if doubts else proved(topic, records)
+            caveats.append(f'or `tags_column: {source}` with `name: "{template}"` in topics')
+    tags = Guess(topic, "; ".join(caveats), unsure=True) if caveats else proved(topic, records)
     topics = {"name": Guess("{tag}")}
     if escape_tag(topic) != topic:
         topics["map"] = Guess({topic: topic})

@@ -88,16 +88,16 @@ def _unnamed_marks(evidence: Evidence, layout: Layout) -> Iterator[tuple[str, An
 
 
 def _guess(mark: _Mark, evidence: Evidence) -> Guess:
-    doubts = []
+    caveats = []
     if not mark.is_named:
-        doubts.append("rows with a record have it, but its name does not say that it means sent")
+        caveats.append("rows with a record have it, but its name does not say that it means sent")
     if not mark.waiting:
-        doubts.append("all rows have it, so no waiting row shows that it is the poller's mark")
+        caveats.append("all rows have it, so no waiting row shows that it is the poller's mark")
     if isinstance(mark.value, dict):
         values = mark.value[mark.column]
         rest = [one for one in evidence.table.statuses(mark.column) if one not in values]
         if isinstance(values, list) and len(rest) > 1:  # one of them may mean given up
-            doubts.append(f"rows with {listed(rest)} are published")
-    if doubts:
-        return Guess(mark.value, "; ".join(doubts), unsure=True)
+            caveats.append(f"rows with {listed(rest)} are published")
+    if caveats:
+        return Guess(mark.value, "; ".join(caveats), unsure=True)
     return proved(mark.value, mark.sent)

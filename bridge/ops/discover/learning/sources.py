@@ -105,10 +105,10 @@ class SourceFinder:
             return None
         best, *rivals = sorted(candidates, key=lambda candidate: self._rank(name, candidate))
         keys = best.keys | ({"omit_null": True} if ABSENT in found else {})
-        doubts = list(self._doubts(name, best, rivals, varies=len(distinct) > 1))
+        caveats = list(self._caveats(name, best, rivals, varies=len(distinct) > 1))
         if is_member and self._has_unseen_null(best):
-            doubts.append("no record shows whether NULL gives null or no member (omit_null)")
-        return Guess(keys, "; ".join(doubts), unsure=True) if doubts else proved(keys, best.hits)
+            caveats.append("no record shows whether NULL gives null or no member (omit_null)")
+        return Guess(keys, "; ".join(caveats), unsure=True) if caveats else proved(keys, best.hits)
 
     def empty_column(self, name: str) -> str | None:
         """Return the column of a similar name that is NULL in each pair, if there is one."""
@@ -189,7 +189,7 @@ class SourceFinder:
         is_unlike = bool(members) or not _is_alike(name, column)
         return candidate.misses, is_changing, is_unlike, is_unknown, len(members)
 
-    def _doubts(
+    def _caveats(
         self, name: str, best: _Candidate, rivals: Sequence[_Candidate], *, varies: bool
     ) -> Iterator[str]:
         is_named = _is_alike(name, best.source)

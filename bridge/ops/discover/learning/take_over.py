@@ -58,13 +58,13 @@ class PollerComparison(NamedTuple):
     Attributes:
         account: says which topics were read.
         proof: the result for each of the poller's topics; empty if no record has a row.
-        doubts: differences and open questions that no key of the configuration is marked for.
+        caveats: differences and open questions that no key of the configuration is marked for.
     """
 
     proposal: Proposal
     account: Sequence[str] = ()
     proof: Sequence[str] = ()
-    doubts: Sequence[str] = ()
+    caveats: Sequence[str] = ()
     next_steps: Sequence[str] = ()
 
 
@@ -96,12 +96,12 @@ def compare_with_poller(
     if not evidence.pairs:
         return _without_pairs(proposal, evidence, account)
     report = _report(settings, proposal, evidence)
-    doubts = list(report.doubts)
+    caveats = list(report.caveats)
     if not has_all_kinds:
-        doubts.append("Older rows may have further event types: the table is too large to search.")
+        caveats.append("Older rows may have further event types: the table is too large to search.")
     if unpaired := sorted(set(search.topics) - evidence.record_counts.keys()):
-        doubts.append(f"No row was found for {listed(unpaired)}, so the file sends nothing there.")
-    return report._replace(account=account, doubts=doubts)
+        caveats.append(f"No row was found for {listed(unpaired)}, so the file sends nothing there.")
+    return report._replace(account=account, caveats=caveats)
 
 
 def _without_pairs(proposal: Proposal, evidence: Evidence, account: list[str]) -> PollerComparison:
@@ -128,13 +128,13 @@ def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> Poller
         learned = learn(settings, guessed, evidence)
     except ConfigError as error:
         learned = Learned(guessed, [f"No configuration gives the poller's records: {error.what}"])
-    proposal, doubts = learned
+    proposal, caveats = learned
     proofs = prove(proposal.config, JOURNAL, evidence)
     if differing := [proof.topic for proof in proofs if proof.difference]:
-        doubts = [f"Consumers of {listed(differing)} would get other records.", *doubts]
+        caveats = [f"Consumers of {listed(differing)} would get other records.", *caveats]
     sent = proposal.columns.get("sent")
     next_steps = [_CUT_OVER] if sent and needs_cut_over(sent) else []
-    return PollerComparison(proposal, (), list(map(str, proofs)), doubts, next_steps)
+    return PollerComparison(proposal, (), list(map(str, proofs)), caveats, next_steps)
 
 
 def _with_login(settings: Settings, environ: Mapping[str, str]) -> KafkaSettings:
