@@ -18,7 +18,6 @@ from bridge.cli.options import (
 )
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
-from bridge.errors import SetupError
 
 if TYPE_CHECKING:
     from bridge.ops.reanchor.report import IfUnknown
@@ -215,7 +214,8 @@ def seal(state: CliState, journal: str | None, accepted: tuple[str, ...], *, yes
     "--same-history",
     is_flag=True,
     help="The database has lost nothing and keeps its transaction ids (pg_upgrade, planned "
-    "failover): keep the position and skip the full comparison.",
+    "failover): keep the position and skip the full comparison. Implied for a non-SQL store, which "
+    "is accepted if no entity is behind its published head.",
 )
 @click.option(
     "--by-number",
@@ -264,17 +264,12 @@ def reanchor(
     if not (dry_run or yes):
         require_terminal("--yes or --dry-run")
     name = state.journal(journal)
-    if not state.config.journals[name].capabilities.has_commit_order:
-        raise SetupError(
-            f"journal {name}: re-anchoring is not supported for stores without a commit order",
-            "delete the journal's topics, including the internal ones, and publish it again",
-            code="unsupported",
-        )
+    has_commit_order = state.config.journals[name].capabilities.has_commit_order
     with ExitStack() as stack:
         if not dry_run:
             stack.enter_context(paused_for_command(state, name))
         reanchorer: Reanchorer | SameHistoryReanchorer
-        if same_history:
+        if same_history or not has_commit_order:
             reanchorer = SameHistoryReanchorer(state.config, name)
             click.echo(f"journal {name}: {reanchorer.summary}")
             if reanchorer.caveat:

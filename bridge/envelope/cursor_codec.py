@@ -38,6 +38,9 @@ _AVRO = AvroObject(
     "cursor", *(f"cursor-{version}.avsc" for version in (8, 7, 6, 5, 4, 3, 2)), "cursor.avsc"
 )
 
+_BASELINE = "baseline"
+_DELETED = "deleted="
+
 
 def encode_cursor(cursor: Cursor) -> bytes:
     """Encode a cursor with the newest schema."""
@@ -147,25 +150,35 @@ def _position_record(position: Position) -> tuple[str, Record]:
             return "bridge.cursor.Wal", {"lsn": lsn, "rows": rows, "last_number": last}
         case BinlogPosition(taken, rows, last):
             return "bridge.cursor.Binlog", {"gtids": str(taken), "rows": rows, "last_number": last}
-        case WatermarkPosition(after, swept, feed, tally):
+        case WatermarkPosition(after, swept, feed):
             keys = {"looked_after": _list(after), "swept": swept, "feed": feed}
-            return "bridge.cursor.Watermark", {**keys, "tally": _stats_record(tally)}
+            return "bridge.cursor.Watermark", {**keys, "tally": _tally_record(position)}
 
 
-def _stats_record(tally: DiscoveryStats) -> Record:
-    return {
-        **{field.name: getattr(tally, field.name) for field in fields(tally)},
-        "found": tally.by_name,
-        "lateness": [{"up_to_ms": ms, "samples": count} for ms, count in tally.lateness.buckets],
-    }
+def _tally_record(position: WatermarkPosition) -> Record:
+    """Encode the statistics and the baseline.
+
+    A new field would need a new schema, which earlier releases cannot read after a rollback. They
+    do skip each key of the map `found` whose count is 0, so two such keys hold the newer values.
+    """
+    tally = position.tally
+    record = {field.name: getattr(tally, field.name) for field in fields(tally)}
+    found = tally.by_name
+    if deleted := record.pop("deleted"):
+        found[f"{_DELETED}{deleted}"] = 0
+    if position.has_baseline:
+        found[_BASELINE] = 0
+    lateness = [{"up_to_ms": ms, "samples": count} for ms, count in tally.lateness.buckets]
+    return {**record, "found": found, "lateness": lateness}
 
 
 def _stats(record: Record) -> DiscoveryStats:
     found = Counter({FoundBy(by): count for by, count in record["found"].items() if count})
+    deleted = sum(int(key.removeprefix(_DELETED)) for key in record["found"] if _DELETED in key)
     lateness = LatenessHistogram(
         tuple((one["up_to_ms"], one["samples"]) for one in record["lateness"])
     )
-    return DiscoveryStats(**{**record, "found": found, "lateness": lateness})
+    return DiscoveryStats(**{**record, "found": found, "lateness": lateness, "deleted": deleted})
 
 
 def _from_record(record: Record) -> Cursor:
@@ -210,7 +223,10 @@ def _position(record: Record) -> Position:
         return BinlogPosition(GtidState.parse(record["gtids"]), record["rows"], last_number)
     if "swept" in record:
         after, tally = _sort_key(record["looked_after"]), _stats(record["tally"])
-        return WatermarkPosition(after, record["swept"], record["feed"], tally)
+        has_baseline = _BASELINE in record["tally"]["found"]
+        return WatermarkPosition(
+            after, record["swept"], record["feed"], tally, has_baseline=has_baseline
+        )
     return SequencePosition(record["after"])
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.positions import SortKey
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.core.relay.batching import BatchStep, EncodedBlock
@@ -52,12 +53,13 @@ class HeadRecords:
 
         Parking an event advances the head too, so releasing it does not.
         """
-        heads = {
-            row.persistence_id: row.place
-            for encoded, _, _, parking in steps
-            if encoded is not None and not (parking and parking.released)
-            for row in (encoded.rows if isinstance(encoded, EncodedBlock) else (encoded,))
-        }
+        heads: dict[str, SortKey] = {}
+        for step in steps:
+            if step.heads:
+                heads |= {pid: head.sort_key(0) for pid, head in step.heads.items()}
+            elif step.row is not None and not (step.parking and step.parking.released):
+                rows = step.row.rows if isinstance(step.row, EncodedBlock) else (step.row,)
+                heads |= {row.persistence_id: row.place for row in rows}
         # Many entities have the same head: it is the sort key without the row's count.
         distinct = {sort_key[1:]: sort_key for sort_key in heads.values()}
         values = {

@@ -1,13 +1,14 @@
 """The fixture interface that a backend implements for the journal suite, and a test reader."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from typing import ClassVar, Protocol, TypeVar
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
+from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow, Page
 from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
 from bridge.journals.ports.journal import JournalReader, PageLimits
@@ -114,6 +115,9 @@ class JournalSubject(ABC):
     def published(self, rows: Sequence[JournalRow]) -> None:  # noqa: B027 - most keep nothing
         """Record the state, other than the cursor, that a relay commits with these rows."""
 
+    def moved(self, heads: Mapping[str, PublishedHead]) -> None:  # noqa: B027 - as above
+        """Record the heads that a relay commits before a page's rows."""
+
     def commit(self, *events: Key, timestamp_ms: int = 1_000) -> None:
         """Append events in a transaction of their own."""
         writing = self.begin()
@@ -182,6 +186,7 @@ class Reading:
     def page(self, *, settle: bool = False) -> Page:
         """Read one page and persist the position after it."""
         page = self.journal.read(self.cursor.position, settle=settle)
+        self._subject.moved(page.heads)
         self._subject.published(page.rows)
         self.keep(page.end)
         if page.rows or settle:

@@ -20,6 +20,16 @@ class KeptHeads:
         for row in rows:
             self._committed[row.persistence_id] = PublishedHead.at(row.place)
 
+    def move(self, heads: Mapping[str, PublishedHead]) -> None:
+        """Commit the heads that pass deleted events."""
+        self._committed |= heads
+
+    def view(self) -> "KeptHeads":
+        """Return another reader of the heads that are committed by now."""
+        other = KeptHeads()
+        other.move(self._committed)
+        return other
+
     def recall(self) -> None:
         self._known = dict(self._committed)
 

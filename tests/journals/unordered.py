@@ -1,12 +1,14 @@
 """Shared fixtures for unordered stores: writers without transactions, and in-memory heads."""
 
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
+from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.core.watermark.planner import WatermarkSettings
 from bridge.journals.ports.journal import JournalReader, PageLimits
+from bridge.journals.watermark.health import UnorderedHealth
 from bridge.journals.watermark.journal import WatermarkJournal
 from bridge.journals.watermark.store import UnorderedStore
 from tests.contracts.journal_subject import JournalSubject
@@ -88,6 +90,13 @@ class UnorderedSubject(JournalSubject):
 
     def published(self, rows: Sequence[JournalRow]) -> None:
         self._heads.commit(rows)
+
+    def moved(self, heads: Mapping[str, PublishedHead]) -> None:
+        self._heads.move(heads)
+
+    def health(self) -> UnorderedHealth:
+        """Return the health queries, with the heads that were committed."""
+        return self.close_later(UnorderedHealth(self.make_store(), self._heads.view()))
 
     def begin(self) -> Writer:
         return Writer(self)

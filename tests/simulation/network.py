@@ -11,6 +11,7 @@ from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, Page
 from bridge.core.relay.effects import Attached
 from bridge.core.watermark.requests import (
+    DeletionsRead,
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -23,7 +24,7 @@ from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.gaps import MemoryFence, MemoryGaps
-from bridge.journals.memory.store import MemoryFeed, MemoryUnorderedStore
+from bridge.journals.memory.store import MemoryDeletions, MemoryFeed, MemoryUnorderedStore
 from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.memory.broker import (
     BrokerError,
@@ -284,6 +285,18 @@ class _FeedLink(MemoryFeed):
         return FeedLost("it has moved on") if self._network.hits("lost_answer") else answer
 
 
+class _DeletionsLink(MemoryDeletions):
+    """Recorded deletions; writers run between this read and that of the events."""
+
+    def __init__(self, database: MemoryDatabase, network: NetworkModel) -> None:
+        super().__init__(database)
+        self._network = network
+
+    def read(self, persistence_ids: Sequence[str]) -> DeletionsRead:
+        self._network.travel()
+        return super().read(persistence_ids)
+
+
 class StoreLink(MemoryUnorderedStore):
     """An unordered store with a lagging index; writers run between requests.
 
@@ -298,6 +311,7 @@ class StoreLink(MemoryUnorderedStore):
         shard: int,
         *,
         fed: bool,
+        deletes: bool,
     ) -> None:
         super().__init__(
             "shop",
@@ -306,6 +320,7 @@ class StoreLink(MemoryUnorderedStore):
             lambda: STORE_BEGAN_MS + int(network.scheduler.now_ms),
             indexes=self._indexes,
             feed=_FeedLink(database, network) if fed else None,
+            deletions=_DeletionsLink(database, network) if deletes else None,
             token=token,
             shard=shard,
         )

@@ -13,11 +13,13 @@ from bridge.core.model.positions import (
     WatermarkPosition,
     WindowPosition,
 )
+from bridge.core.model.published_head import NOTHING_PUBLISHED, PublishedHead
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import OutboundRecord
 from bridge.journals.memory.database import StoredRow
 from bridge.kafka.memory.broker import StoredRecord
@@ -54,6 +56,7 @@ class ExpectedRow:
         causes: numbers of rows that its writer had seen committed before it wrote this one.
         timeline: the database's, when the row was written.
         lost: a failover took it back, although it was durable.
+        deleted: the application has deleted it.
     """
 
     number: int
@@ -64,6 +67,7 @@ class ExpectedRow:
     timeline: int = 1
     lost: bool = False
     durable: bool = False
+    deleted: bool = False
     published: set[str] = field(default_factory=set)
 
 
@@ -115,6 +119,8 @@ class Oracle:
         self._offsets: dict[tuple[str, int], int] = {}
         self._awaited: dict[tuple[int, str], dict[int, int]] = defaultdict(dict)
         self._cursors: dict[int, Cursor] = {}
+        self._published_heads: dict[str, PublishedHead] = {}
+        self._deleted_before_init = 0
         self._unmarked: list[JournalIdentity] = []
         self._log_ends: dict[int, int] = {}
         self._lost_witnesses: set[str] = set()
@@ -179,6 +185,19 @@ class Oracle:
             self.pending.pop(number, None)
             self.require(not oracle.published, f"row {oracle.key} was lost, and is published")
 
+    def delete(self, persistence_id: str, up_to: int) -> None:
+        """The application has deleted an entity's events up to a sequence number."""
+        for row in self.rows.values():
+            row.deleted |= row.durable and row.key[0] == persistence_id and row.key[1] <= up_to
+
+    def delete_before_init(self, persistence_id: str, up_to: int) -> None:
+        """The same before `bridge init`, so that the events are expected nowhere."""
+        self._deleted_before_init += up_to
+        for row in self.rows.values():
+            if row.key[0] == persistence_id and row.key[1] <= up_to:
+                row.topics = frozenset()
+                del self.pending[row.number]
+
     def end_timeline(self, at: int, rows: Iterable[int], witnesses: Iterable[str]) -> None:
         """A standby with `at` transactions is promoted; it lacks these rows and witnesses."""
         self._log_ends = {one: min(end, at) for one, end in self._log_ends.items()}
@@ -208,7 +227,9 @@ class Oracle:
             after = offset > self._offsets.get(place, -1)
             self.require(after, f"two producers write {place} at a time")
             self._offsets[place] = offset
-            if not record.topic.startswith("shop--"):
+            if record.topic.endswith("--heads"):
+                self._published_heads[record.key.decode()] = decode_head(record.value)
+            elif not record.topic.startswith("shop--"):
                 self._commit_record(record)
 
     def owe(self, record: OutboundRecord) -> None:
@@ -285,6 +306,7 @@ class Oracle:
         if self.restored:
             return
         self._excuse_superseded()
+        self._excuse_deleted()
         for stored in self.pending.values():
             row = self.rows[number_of(stored.row)]
             if row.timeline > cursor.identity.timeline:
@@ -297,6 +319,29 @@ class Oracle:
                 not _is_covered(cursor, stored, self._places[row.number]),
                 f"the cursor {cursor.position} has passed row {row.key}, which is not published",
             )
+
+    def _excuse_deleted(self) -> None:
+        """Expect no deleted event that its head has passed, unless its marker is missing."""
+        for row in map(self.rows.__getitem__, list(self.pending)):
+            pid, number = row.key
+            is_passed = number <= self._published_heads.get(pid, NOTHING_PUBLISHED).last
+            is_owed = any((topic, row.number) in self._owed for topic in row.topics)
+            if row.deleted and is_passed and not (is_owed or self._is_parked(pid, number)):
+                row.topics = frozenset(row.published)
+                del self.pending[row.number]
+                self._counts["deleted_unpublished"] += 1
+
+    def uncounted(self) -> int:
+        """Return the events since `bridge init` that the cursors have neither taken nor counted.
+
+        A sequence number whose append failed counts as expired, and so does an event that was
+        deleted after its number had expired.
+        """
+        last = dict(sorted(row.key for row in self.rows.values() if row.durable))
+        written = sum(last.values()) - self._deleted_before_init
+        tallies = [cursor.position.tally for cursor in self.cursors]
+        lost = sum(tally.deleted + tally.given_up - tally.marked_late for tally in tallies)
+        return written - sum(cursor.rows for cursor in self.cursors) - lost
 
     def _excuse_superseded(self) -> None:
         """Expect no event in a compacted topic in which a later one has overtaken it."""

@@ -45,6 +45,7 @@ FAULTS = (
     "failover",
     "other_producers",
     "compaction",
+    "snapshots",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
@@ -103,7 +104,7 @@ class Plan:
     def of_seed(cls, seed: int) -> "Plan":
         """The plan that a bare seed stands for."""
         rng = Random(f"{seed}:plan")
-        usual = [name for name in FAULTS if name not in _APART]
+        usual = [name for name in FAULTS if name not in (*_APART, "snapshots")]
         faults = frozenset(name for name in usual if rng.random() < _RARE.get(name, 0.85))
         faults |= {name for name, of in _APART.items() if Random(f"{seed}:{of}").random() < 0.4}
         generic = Random(f"{seed}:generic")
@@ -115,6 +116,8 @@ class Plan:
             ordering = Random(f"{seed}:log").choice(("wal", "binlog"))
             if Random(f"{seed}:numbers").random() < 0.4:
                 ordering = f"unnumbered_{ordering}"
+        if ordering in BY_HEADS and Random(f"{seed}:snapshots").random() < 0.5:
+            faults |= {"snapshots"}
         projections = rng.choice((0, 0, 0, 1, 2))
         return cls(
             seed,
@@ -145,6 +148,15 @@ class Plan:
     def without_compaction(self) -> "Plan":
         """Return the plan in which the tag topics keep all their records."""
         return replace(self, faults=self.faults - {"compaction"})
+
+    def without_snapshots(self) -> "Plan":
+        """Return the plan in which the writers delete no events."""
+        return replace(self, faults=self.faults - {"snapshots"})
+
+    @property
+    def deletes(self) -> bool:
+        """Whether the writers delete events after snapshots, before and after `bridge init`."""
+        return "snapshots" in self.faults and self.ordering in BY_HEADS
 
     @property
     def compacted(self) -> tuple[str, ...]:

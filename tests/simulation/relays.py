@@ -65,6 +65,7 @@ class Relays:
         self._late = "inversion" in plan.faults
         self._ordering = plan.ordering
         self._compacted = plan.compacted
+        self._deletes = plan.deletes
         self._scheduler = scheduler
         self._broker = broker
         self._coordinator = coordinator
@@ -122,6 +123,7 @@ class Relays:
             self._tokens,
             self._ordering,
             self._compacted,
+            self._deletes,
         )
         settings = InstanceSettings("orders", self._shards, alone=held is None, poll_ms=_POLL_MS)
         return RelayInstance(settings, membership, shards, runtime)

@@ -37,6 +37,8 @@ _SHOWN = (
     ("compaction", "runs of the log cleaner that removed records"),
     ("tombstones", "tombstones"),
     ("superseded", "late events left out of compacted topics"),
+    ("snapshots", "deletions after a snapshot"),
+    ("deleted_unpublished", "events deleted before they were published"),
     ("database_crash", "database crashes"),
     ("clock_jump", "clock jumps"),
     ("late_commit", "late commits"),

@@ -71,6 +71,7 @@ class SimShards:
         late: events that come out of order are marked.
         tokens: of witnesses.
         ordering: how the journal is read.
+        deletes: the writers delete events after snapshots.
     """
 
     owner: str
@@ -86,6 +87,7 @@ class SimShards:
     tokens: Iterator[int]
     ordering: str
     compacted: tuple[str, ...] = ()
+    deletes: bool = False
 
     def interrupt(self) -> None:
         pass
@@ -167,7 +169,9 @@ class SimShards:
         limits, token = PageLimits(5, 10_000), lambda: f"witness-{next(self.tokens)}"
         if self.ordering in BY_HEADS:
             fed = self.ordering == "change_stream"
-            store = StoreLink(self.database, self.network, token, shard, fed=fed)
+            store = StoreLink(
+                self.database, self.network, token, shard, fed=fed, deletes=self.deletes
+            )
             owned = Shard(shard, self.shards)
             return WatermarkJournal(store, heads, limits, _SCANS, owned, self.runtime.clock_ms)
         if self.ordering == "gaps":

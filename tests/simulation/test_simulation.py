@@ -13,14 +13,14 @@ import pytest
 from tests.simulation.all_mutations import MUTATIONS
 from tests.simulation.journal_mutations import any_shard_starts_first
 from tests.simulation.mutation import Mutation
-from tests.simulation.plan import FAULTS, Plan
+from tests.simulation.plan import BY_HEADS, FAULTS, Plan
 from tests.simulation.shrinking import shrink
 from tests.simulation.silence import silenced
 from tests.simulation.world import Result, run_plan
 
 
 def _alone(seed: int) -> Plan:
-    return Plan.of_seed(seed).without_other_producers().without_compaction()
+    return Plan.of_seed(seed).without_other_producers().without_compaction().without_snapshots()
 
 
 def _plain(seed: int) -> Plan:
@@ -77,11 +77,11 @@ _ONCE_FAILED = {
         {"switch_over", "lost_marks", "unmarked"},
     ),
     "a new shard took a sibling's cursor without a marker for a restore": (
-        Plan.of_seed(7338).without_compaction(),
+        Plan.of_seed(7338).without_compaction().without_snapshots(),
         {"lost_marks", "unmarked"},
     ),
     "a new shard took a sibling's stale cursor for a restore": (
-        Plan.of_seed(3241),
+        Plan.of_seed(3241).without_snapshots(),
         {"stale_leader"},
     ),
     "the oracle took a commit under way at a second failover for one on the new primary": (
@@ -132,6 +132,15 @@ def _quiet() -> Iterator[None]:
 def test_the_guarantees_hold(seeds: range) -> None:
     results = [_result(seed) for seed in seeds]
     assert [(r.failure, r.plan.command) for r in results if r.failure] == []
+
+
+@pytest.mark.parametrize("ordering", BY_HEADS)
+def test_each_event_of_writers_that_delete_is_published_or_counted(ordering):
+    plans = [replace(Plan.of_seed(seed), ordering=ordering) for seed in range(12)]
+    results = [run_plan(replace(plan, faults=plan.faults | {"snapshots"})) for plan in plans]
+    assert [(r.failure, r.plan.command) for r in results if r.failure] == []
+    for counted in ("snapshots", "deleted_before_init", "deleted_unpublished"):
+        assert sum(result.counts[counted] for result in results), counted
 
 
 @pytest.mark.parametrize(("plan", "faults"), _ONCE_FAILED.values(), ids=_ONCE_FAILED)

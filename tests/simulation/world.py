@@ -215,7 +215,9 @@ class World:
         limit = self._steps + _QUIET_STEPS
         oracle, model = self.oracle, self.oracle.read_model
         left = (0, 0)
-        while oracle.pending or not self._writers.done or self._is_projecting():
+        while (
+            oracle.pending or not self._writers.done or self._is_projecting() or self._uncounted()
+        ):
             if oracle.needs_operator:
                 return
             before, left = left, (len(oracle.pending), len(model.unapplied))
@@ -224,7 +226,8 @@ class World:
             if self._steps >= limit:
                 missing = sorted(oracle.rows[number].key for number in oracle.pending)
                 raise InvariantError(
-                    f"never published: {missing}, never applied: {sorted(model.unapplied)}"
+                    f"never published: {missing}, never applied: {sorted(model.unapplied)}, "
+                    f"neither taken nor counted as lost: {self._uncounted()}"
                 )
             self._operator.release(self._scheduler.now_ms)
             self._keep_alive(relays=1)
@@ -235,6 +238,11 @@ class World:
             self._step()
         if self._plan.projections and not oracle.needs_operator:
             oracle.require_fold(self._read_model.rows)
+        if not oracle.needs_operator:
+            oracle.require(not self._uncounted(), "events are counted as lost that are not")
+
+    def _uncounted(self) -> int:
+        return self.oracle.uncounted() if self._plan.deletes else 0
 
     def _is_projecting(self) -> bool:
         resetting = any(process.resetting for process in self._repair_slots.alive())

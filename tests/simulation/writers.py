@@ -8,6 +8,7 @@ from tests.simulation.cluster import SimDatabase
 from tests.simulation.oracle import POISONED, Oracle, number_of
 from tests.simulation.plan import BY_HEADS, Plan, RandomStreams
 from tests.simulation.scheduler import Process, Scheduler
+from tests.simulation.snapshots import Snapshots
 
 __all__ = ["STORE_BEGAN_MS", "Writers"]
 
@@ -37,6 +38,7 @@ class Writers:
 
     Attributes:
         stopping: they begin no further transaction.
+        snapshots: None if they delete no events.
     """
 
     def __init__(
@@ -56,6 +58,10 @@ class Writers:
         self._poison = streams.of("poison")
         self._locked: set[str] = set()
         self.stopping = False
+        self.snapshots = None
+        if plan.deletes:
+            self.snapshots = Snapshots(database, oracle, streams.of("snapshots"), counts)
+            self.snapshots.before_init(plan.entities, STORE_BEGAN_MS - 60_000)
         process = Process("writers")
         self.fibers = [
             scheduler.spawn(process, _Writer(self, streams.of(f"writer-{i}")).run)
@@ -147,6 +153,8 @@ class _Writer:
                 continue
             try:
                 self._write(entity)
+                if self._all.snapshots:
+                    self._all.snapshots.after_write(entity)
             except RuntimeError:  # the database crashed under it
                 self._all.count("transactions_lost")
             finally:

@@ -57,6 +57,7 @@ class DiscoveryStats:
         ahead_ms: the largest such difference.
         feeds_lost: how often the change feed could not be resumed.
         sweep_ms: duration of the last complete sweep, pauses included; 0 before the first.
+        deleted: events that the application deleted before they were published.
     """
 
     found: Counter[FoundBy] = field(default_factory=Counter, hash=False)
@@ -67,6 +68,7 @@ class DiscoveryStats:
     ahead_ms: int = 0
     feeds_lost: int = 0
     sweep_ms: int = 0
+    deleted: int = 0
 
     @classmethod
     def of(cls, finds: Sequence[DiscoverySample]) -> "DiscoveryStats":
@@ -91,6 +93,7 @@ class DiscoveryStats:
             ahead_ms=min(max(self.ahead_ms, other.ahead_ms), _MAX_COUNT),
             feeds_lost=self.feeds_lost + other.feeds_lost,
             sweep_ms=max(self.sweep_ms, other.sweep_ms),
+            deleted=self.deleted + other.deleted,
         )
 
     @property

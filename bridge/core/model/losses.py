@@ -24,6 +24,7 @@ class LossCause(Enum):
     REPEATED_KEY = ("keys_repeated", "dropped rows with the key of an earlier event")
     REPEATED_NUMBER = ("number_used_twice", "dropped events with the number of an earlier one")
     EXPIRED = ("events_given_up", "any events whose sequence numbers have expired")
+    COMPACTED = ("deleted_unpublished", "events that the application deleted before they were read")
     DELETED = ("event_deleted_while_read", "events that were deleted while they were read")
     OLDER_ROWS = ("older_rows_left_out", "any rows from before a new cursor's start")
     PURGED_ROWS = ("purged_rows_left_out", "any rows whose copies were purged before a new cursor")

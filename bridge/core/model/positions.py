@@ -261,6 +261,8 @@ class WatermarkPosition:
         feed: the resume token of the change feed; empty while no feed is followed.
         tally: discovery statistics up to this position.
         finds: a sample for each row of the current page; never stored.
+        has_baseline: the heads have passed all events that were deleted before `bridge init`, so
+            any further event that is deleted unpublished is a loss.
     """
 
     after: SortKey | None = None
@@ -268,6 +270,7 @@ class WatermarkPosition:
     feed: str = ""
     tally: DiscoveryStats = field(default_factory=DiscoveryStats)
     finds: Sequence[DiscoverySample] = field(default=(), compare=False, repr=False)
+    has_baseline: bool = False
 
     @property
     def ordering(self) -> str:

@@ -21,7 +21,7 @@ class PublishedHead(NamedTuple):
     """The published sequence numbers of an entity: all up to `last`, except the holes.
 
     Attributes:
-        last: the highest published (or parked) sequence number; 0 if there is none.
+        last: the highest published, parked or deleted sequence number; 0 if there is none.
         holes: lower sequence numbers that expired unseen. An event that appears in a hole is
             published as late.
     """
@@ -50,8 +50,8 @@ class PublishedHead(NamedTuple):
         return PublishedHead(number, self.holes | IdRanges.between(self.last + 1, number))
 
     def deleted_to(self, number: int) -> "PublishedHead":
-        """Return the head without holes up to `number`, whose events were deleted."""
-        return PublishedHead(self.last, self.holes.above(number))
+        """Return the head after all events up to `number` were deleted, so that none can appear."""
+        return PublishedHead(max(self.last, number), self.holes.above(number))
 
     @property
     def bounds(self) -> list[int]:

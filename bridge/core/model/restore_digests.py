@@ -97,7 +97,8 @@ def sign_in_log(cursor: Cursor, logged: Sequence[JournalRow]) -> str | None:
 
 def _newest_digests(steps: Sequence[BatchStep[Any]]) -> Iterator[EventDigest]:
     """Yield the digests of the rows that were newly read from the journal, from the last one."""
-    for row, _, _, parking in reversed(steps):
+    for step in reversed(steps):
+        row, parking = step.row, step.parking
         if isinstance(row, EncodedBlock):
             for source in reversed(row.rows):
                 yield EventDigest(source.persistence_id, source.sequence_nr, _digest(source))

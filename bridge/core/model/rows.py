@@ -1,11 +1,12 @@
 """Rows and pages as journal readers return them."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
 from bridge.core.model.positions import Position, SortKey
+from bridge.core.model.published_head import PublishedHead
 
 __all__ = [
     "CopiedRow",
@@ -169,6 +170,8 @@ class Page:
         log: `JournalIdentity.log` for a cursor at `end`. Required only if `end` may be committed.
         missing: how many rows that `bridge init` listed for this part of the backfill are gone.
         repeated: the keys of the rows that were left out, because an earlier event has their key.
+        heads: the published heads that move past deleted events. They are committed with `window`,
+            before the rows.
     """
 
     rows: Sequence[JournalRow]
@@ -187,3 +190,5 @@ class Page:
     log: str | None = None
     missing: int = 0
     repeated: Sequence[RowKey] = ()
+    # Set by the readers of stores without an order:
+    heads: Mapping[str, PublishedHead] = field(default_factory=dict, kw_only=True)

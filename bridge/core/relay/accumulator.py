@@ -137,6 +137,8 @@ class Accumulator(Generic[R]):
     def accept(self, page: PageRead[R]) -> None:
         """Queue the rows of a page, up to the first that must not be published."""
         steps: list[BatchStep[R]] = []
+        if page.heads:
+            steps.append(BatchStep(None, page.window, None, heads=page.heads))
         self._repeated = []
         self.duplicates_dropped += len(page.repeated)
         for encoded in page.rows:

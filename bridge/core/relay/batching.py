@@ -5,13 +5,14 @@ not accept a transaction in time, its rows are retried in smaller ones.
 """
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Generic, NamedTuple, TypeVar
 
 from bridge.core.model.parking import ParkingChange
 from bridge.core.model.positions import Position, SortKey
+from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow
 
 __all__ = [
@@ -151,12 +152,14 @@ class BatchStep(NamedTuple, Generic[R]):
         window: the base position for the row's sort key.
         end: the position after the row if it is the last of its page, else None.
         parking: the step's change to a parked entity; usually None.
+        heads: for a step without a row, the published heads that move past deleted events.
     """
 
     row: Encoded[R] | None
     window: Position
     end: Position | None
     parking: ParkingChange | None = None
+    heads: Mapping[str, PublishedHead] | None = None
 
     @property
     def position(self) -> Position:
@@ -195,10 +198,12 @@ class _Chunk(Generic[R]):
                 records += sum(map(len, targets)) + targets.count(())
                 size += row.size
                 partitions.update(row.partitions)
+            elif step.heads:
+                records += len(step.heads)
         self.records, self.size, self.partitions = records, size, partitions
 
     def has_room(self, more: "_Chunk[R]", limits: BatchLimits) -> bool:
-        """Return whether both together are within the limits; steps without rows always fit."""
+        """Return whether both together are within the limits; steps without records always fit."""
         return not more.records or (
             self.records + more.records <= limits.max_records
             and self.size + more.size <= limits.max_bytes

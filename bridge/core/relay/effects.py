@@ -11,6 +11,7 @@ from typing import Generic, TypeVar
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.positions import Position
+from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.batching import Batch, Encoded, EncodedRow
 from bridge.errors import BridgeError
@@ -262,7 +263,8 @@ class PageRead(Generic[R]):
         batch_bytes: the largest record batch that all these topics accept.
         read_at_ms: the time of the read, in Unix ms.
         passed: the number of skipped rows, which this relay does not publish.
-        late, stalled, rests, checkpoint, pending, blocked, log, missing, repeated: as in `Page`.
+        late, stalled, rests, checkpoint, pending, blocked, log, missing, repeated, heads: as in
+            `Page`.
         without_topic: the keys of an outbox table's rows that are skipped for lack of a topic.
         can_wait: the next read can wait for rows, so polls need no pauses.
     """
@@ -286,6 +288,7 @@ class PageRead(Generic[R]):
     repeated: Sequence[RowKey] = ()
     without_topic: Sequence[RowKey] = ()
     can_wait: bool = False
+    heads: Mapping[str, PublishedHead] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

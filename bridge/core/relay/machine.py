@@ -518,7 +518,7 @@ class RelayMachine(Generic[R]):
         self._read_position, self._drained = page.end, page.drained and not page.pending
         self._blocked, self._can_wait = page.blocked, page.can_wait
         self.stats.stalled = page.stalled
-        if page.rows or page.passed:
+        if page.rows or page.passed or page.heads:
             self._timers.rows_read()
             self._note_log(page)
             self.accumulator.accept(page)

@@ -124,7 +124,10 @@ def alignment_position(cursors: Iterable[Cursor]) -> Position:
         # Scanning from an earlier position duplicates nothing, because the heads decide. The
         # statistics are reset, so that one shard's counts are not copied to all.
         feed = min(end.feed for end in unordered)
-        return WatermarkPosition(min(unordered, key=progress_key).after, feed=feed)
+        after = min(unordered, key=progress_key).after
+        return WatermarkPosition(
+            after, feed=feed, has_baseline=all(end.has_baseline for end in unordered)
+        )
     return max(ends, key=progress_key)
 
 

@@ -1,19 +1,22 @@
 """Fetches the events that a scan found, and records the sequence numbers that are missing."""
 
 from collections import defaultdict
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from typing import Any
 
 from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.paging import PageLimits, cut_page
 from bridge.core.model.published_head import NOTHING_PUBLISHED, PublishedHead
 from bridge.core.watermark.contiguous import ReadyEvent, contiguous_prefix
+from bridge.core.watermark.deletions import NO_DELETIONS, DeletedEvents, KnownDeletions
 from bridge.core.watermark.first_seen import FirstSeenTimes
 from bridge.core.watermark.pending_holes import PendingHoles
 from bridge.core.watermark.requests import (
+    DeletionsRead,
     EventRange,
     EventsRead,
     GetTime,
+    ReadDeletions,
     ReadEvents,
     ReadHeads,
     StoreRequest,
@@ -67,17 +70,41 @@ class EventCollector:
         limits: the page limits.
         owns: returns whether the shard publishes an entity.
         full: entities that are blocked because they have too many holes.
+        records_deletions: the store records how far each entity's events are deleted.
+        deleted: collects the heads that move past deleted events, for the next page.
     """
 
     def __init__(
-        self, limits: PageLimits, owns: Callable[[str], bool], pending_holes: PendingHoles
+        self,
+        limits: PageLimits,
+        owns: Callable[[str], bool],
+        pending_holes: PendingHoles,
+        *,
+        records_deletions: bool = False,
     ) -> None:
         self.limits = limits
         self.owns = owns
         self.pending_holes = pending_holes
+        self.records_deletions = records_deletions
         self.ahead = ReadAhead()
         self.first_seen = FirstSeenTimes()
         self.full: set[str] = set()
+        self.deleted = DeletedEvents(pending_holes)
+
+    def deletions(
+        self, persistence_ids: Collection[str], scan_time: ScanTime
+    ) -> Generator[StoreRequest, Any, KnownDeletions]:
+        """Read the deletions for `take`. A deletion must be read before the events that it covers.
+
+        Otherwise an event could be written and marked as deleted between the two reads, and count
+        as lost although the store still has it.
+        """
+        if not (self.records_deletions and persistence_ids):
+            return NO_DELETIONS
+        found: DeletionsRead = yield ReadDeletions(list(persistence_ids))
+        read_ms: float = yield GetTime()
+        delivered_ms = scan_time.monotonic_ms_at(found.delivered_ms)
+        return KnownDeletions(found.by_entity, read_ms, delivered_ms)
 
     def take(
         self,
@@ -85,8 +112,11 @@ class EventCollector:
         heads: Mapping[str, PublishedHead],
         by: FoundBy,
         scan_time: ScanTime,
+        deletions: KnownDeletions = NO_DELETIONS,
     ) -> Generator[StoreRequest, Any, tuple[Sequence[ReadyEvent], set[str]]]:
         """Return up to one page of publishable events, by time, and the entities with more."""
+        if deletions.by_entity:
+            ranges, heads = self.deleted.skip_before_init(ranges, heads, deletions, scan_time)
         while ranges:
             responses = yield from self._read(ranges, thorough=by is FoundBy.RECHECK)
             read_ms: float = yield GetTime()
@@ -94,18 +124,20 @@ class EventCollector:
             for wanted, response in zip(ranges, responses, strict=False):
                 parts[wanted.persistence_id].append((wanted, response))
             taken = [
-                one
+                event
                 for pid, read in parts.items()
-                for one in self._continue(heads[pid], read, by, scan_time, read_ms)
+                for event in self._continue(heads[pid], read, by, scan_time, read_ms, deletions)
             ]
-            if taken:
+            if taken or self.deleted.heads:
                 taken.sort()
-                count = len(cut_page([one.row for one in taken], self.limits)[0])
-                left = {one.row.persistence_id for one in taken[count:]}
+                count = len(cut_page([event.row for event in taken], self.limits)[0])
+                left = {event.row.persistence_id for event in taken[count:]}
                 left.update(
-                    one[0] for one, read in zip(ranges, responses, strict=False) if read.more
+                    wanted.persistence_id
+                    for wanted, response in zip(ranges, responses, strict=False)
+                    if response.more
                 )
-                left.update(one.persistence_id for one in ranges[len(responses) :])
+                left.update(unread.persistence_id for unread in ranges[len(responses) :])
                 return taken[:count], left
             ranges = ranges[len(responses) :]
         return (), set()
@@ -133,6 +165,7 @@ class EventCollector:
         by: FoundBy,
         scan_time: ScanTime,
         read_ms: float,
+        deletions: KnownDeletions,
     ) -> Sequence[ReadyEvent]:
         """Return the events that follow one entity's head, and update its pending hole.
 
@@ -140,11 +173,13 @@ class EventCollector:
         (`read_ms`) to the start of the latest, so a slow store does not shorten the wait.
         """
         (pid, _, last), final = read[-1]
-        rows = final.rows if len(read) == 1 else [row for _, one in read for row in one.rows]
+        rows = final.rows if len(read) == 1 else [row for _, part in read for row in part.rows]
         if self.first_seen.watching:
             missed = [row for row in rows if row.timestamp_ms < scan_time.missed_ms]
             keys = [(row.timestamp_ms, row.persistence_id, row.sequence_nr) for row in missed]
             self.first_seen.note(keys, scan_time.store_ms_at(read_ms))
+        head = self.deleted.pass_missing(pid, head, rows, last, deletions, scan_time)
+        deleted_to = deletions.deleted_to(pid)
         thorough = by is FoundBy.RECHECK
         found = contiguous_prefix(
             head,
@@ -152,8 +187,7 @@ class EventCollector:
             scan_time.cutoff,
             self.pending_holes,
             scan_time.now_ms,
-            thorough=thorough,
-            deleted_to=final.deleted_to,
+            thorough=thorough and head.last >= deleted_to,  # deleted events do not expire
         )
         if found.full:
             self.full.add(pid)
@@ -161,12 +195,17 @@ class EventCollector:
         elif found.taken:
             self.pending_holes.blocked.discard(pid)
         reached = max(head.last, rows[-1].sequence_nr if rows else 0)
-        if found.missing is not None:
+        missing_at_end = (reached + 1, last) if reached < last and not final.more else None
+        gap = found.missing or missing_at_end
+        self.pending_holes.deleted.discard(pid)
+        if gap is not None and gap[0] <= deleted_to:
+            self.pending_holes.note_deleted(pid, gap, last, read_ms)
+        elif found.missing is not None:
             self.pending_holes.missing(pid, found.missing, reached - 1, last, read_ms)
-        elif reached < last and not final.more and by is not FoundBy.SWEEP:
+        elif missing_at_end is not None and by is not FoundBy.SWEEP:
             # The index lists the event. A sweep's number may belong to an event that was never
             # written.
-            self.pending_holes.missing_at_end(pid, (reached + 1, last), read_ms)
+            self.pending_holes.missing_at_end(pid, missing_at_end, read_ms)
         if thorough:
             fruitless = found.missing is not None or not rows
             self.pending_holes.rechecked(pid, scan_time.now_ms, fruitless=fruitless)

@@ -81,7 +81,6 @@ def contiguous_prefix(
     now_ms: float,
     *,
     thorough: bool,
-    deleted_to: int = 0,
 ) -> ContiguousPrefix:
     """Return the events that can be published, by sequence number.
 
@@ -89,8 +88,6 @@ def contiguous_prefix(
         rows: one entity's events, by sequence number.
         pending_holes: decides which missing sequence numbers have timed out.
         thorough: `rows` is certain to be complete. Only then can a sequence number expire.
-        deleted_to: missing sequence numbers up to this one were deleted, so they are neither
-            awaited nor kept as holes.
     """
     taken: list[ReadyEvent] = []
     time_ms = ready = 0
@@ -108,13 +105,12 @@ def contiguous_prefix(
             event = ReadyEvent(time_ms, row, head.taking(number), True, None)
         else:
             passed = (head.last + 1, number - 1)
-            skipped = head.passing(number - 1).deleted_to(deleted_to)
+            skipped = head.passing(number - 1)
             full = len(skipped.holes.ranges) > MAX_HOLES
             has_timed_out = thorough and pending_holes.has_timed_out(
                 row.persistence_id, passed, now_ms
             )
-            gone = has_timed_out or number - 1 <= deleted_to
-            if full or not gone:
+            if full or not has_timed_out:
                 missing = passed
                 break
             event = ReadyEvent(time_ms, row, skipped.taking(number), False, passed)

@@ -117,9 +117,11 @@ class IndexScan:
         for _, pid, number in new:
             numbers[pid].append(number)
         ranges = [
-            one for pid in numbers for one in unpublished_among(pid, heads[pid], numbers[pid])
+            wanted for pid in numbers for wanted in unpublished_among(pid, heads[pid], numbers[pid])
         ]
+        after_a_gap = [pid for pid in numbers if min(numbers[pid]) > heads[pid].last + 1]
+        deletions = yield from self._collector.deletions(after_a_gap, scan_time)
         # the index's times decide, not the events' own
         scan_time = replace(scan_time, cutoff=NO_CUTOFF)
-        taken, left = yield from self._collector.take(ranges, heads, by, scan_time)
+        taken, left = yield from self._collector.take(ranges, heads, by, scan_time, deletions)
         return ScanResult(position, taken, busy=bool(left))

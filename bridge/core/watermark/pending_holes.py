@@ -1,5 +1,6 @@
 """Pending holes: missing sequence numbers that hold back an entity's later events."""
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -49,6 +50,8 @@ class PendingHoles:
     Attributes:
         overflowed: an entity was dropped because of `MAX_PENDING_HOLES`; only a sweep finds it.
         blocked: entities that have too many holes, so that no time-out unblocks them.
+        deleted: entities whose missing events are deleted. They wait for the change feed, which may
+            still deliver them, and not for a time-out.
     """
 
     def __init__(self, timeout_ms: float) -> None:
@@ -56,12 +59,13 @@ class PendingHoles:
         self._known: dict[str, PendingHole] = {}
         self.overflowed = False
         self.blocked: set[str] = set()
+        self.deleted: set[str] = set()
 
     @property
     def delay_events(self) -> bool:
-        """Whether an existing event waits for a hole that will time out."""
+        """Whether an event waits for a hole that will time out, or for the change feed."""
         waiting = (pid for pid, hole in self._known.items() if hole.last > hole.missing[1])
-        return any(pid not in self.blocked for pid in waiting)
+        return bool(self.deleted) or any(pid not in self.blocked for pid in waiting)
 
     def missing(
         self, persistence_id: str, gap: IdRange, up_to: int, last: int, now_ms: float
@@ -79,6 +83,12 @@ class PendingHoles:
         if before is not None:
             hole = replace(before if before.covers(gap) else hole, last=max(last, before.last))
         self._known[persistence_id] = hole
+
+    def note_deleted(self, persistence_id: str, gap: IdRange, last: int, now_ms: float) -> None:
+        """Record that the missing events are deleted, and that the change feed may have them."""
+        self.missing(persistence_id, gap, gap[1], last, now_ms)
+        if persistence_id in self._known:
+            self.deleted.add(persistence_id)
 
     def note_unread(self, persistence_id: str, unpublished: IdRange, now_ms: float) -> None:
         """Record that the event after `unpublished` exists; that range has not been read yet."""
@@ -112,13 +122,16 @@ class PendingHoles:
         """Remove the entity: none of its events is missing any more."""
         self._known.pop(persistence_id, None)
         self.blocked.discard(persistence_id)
+        self.deleted.discard(persistence_id)
+
+    def missing_since_ms(self, persistence_id: str, numbers: IdRange) -> float:
+        """Return since when these sequence numbers are missing; infinity if that is not known."""
+        hole = self._known.get(persistence_id)
+        return hole.since_ms if hole is not None and hole.covers(numbers) else math.inf
 
     def has_timed_out(self, persistence_id: str, numbers: IdRange, now_ms: float) -> bool:
         """Return whether these sequence numbers have been missing long enough to expire."""
-        hole = self._known.get(persistence_id)
-        return (
-            hole is not None and hole.covers(numbers) and now_ms >= hole.since_ms + self._timeout_ms
-        )
+        return now_ms >= self.missing_since_ms(persistence_id, numbers) + self._timeout_ms
 
     def due(self, now_ms: float, limit: int) -> Sequence[tuple[str, PendingHole]]:
         """Return up to `limit` entities whose recheck is due, the most overdue first."""

@@ -9,9 +9,12 @@ event is found.
 A change feed replaces the index. At the start, and whenever the feed cannot be resumed, its end is
 noted, index and sweep find all earlier events, and the feed is then followed from that point.
 
+Events that the application has deleted are the subject of `bridge.core.watermark.deletions`.
+
 There is no I/O here: `WatermarkPlanner.page` yields requests and is sent their responses.
 """
 
+import math
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
@@ -57,9 +60,11 @@ class WatermarkPlanner:
         pending_holes: outlives the planner, so that a failure does not restart the time-outs.
         indexed: the store has a time index.
         fed: the store has a change feed.
+        records_deletions: the store records how far each entity's events are deleted.
 
     Attributes:
         full: entities that are blocked because they have too many holes; the caller clears it.
+        lost: the deleted events that the returned pages count as lost; the caller clears it.
     """
 
     def __init__(
@@ -71,16 +76,20 @@ class WatermarkPlanner:
         *,
         indexed: bool,
         fed: bool,
+        records_deletions: bool = False,
     ) -> None:
         self._settings = settings
         self._indexed = indexed
         self._fed = fed
-        self._collector = EventCollector(limits, owns, pending_holes)
+        self._collector = EventCollector(
+            limits, owns, pending_holes, records_deletions=records_deletions
+        )
         self.full = self._collector.full
+        self.lost: list[EventRange] = []
         self._recheck_duty = DutyCycle(settings.sweep_share)
         self._turns = list(FoundBy)
         self._checkpoint_at_ms = float("-inf")
-        self._checkpoint = ("", "")
+        self._checkpoint = ("", "", False)
         self._catch_up()
 
     def page(self, position: WatermarkPosition) -> Generator[StoreRequest, Any, Page]:
@@ -91,13 +100,13 @@ class WatermarkPlanner:
         busy, scans = False, self._scans(position)
         for by in [by for by in self._turns if by in scans]:
             found = yield from scans[by](position, (yield from self._scan_time(position)))
-            if found.taken:
+            if found.taken or self._collector.deleted.heads:
                 # Round robin, so that no scan starves another.
                 self._turns.remove(by)
                 self._turns.append(by)
                 return self._page(found, by, position, (yield GetStoreTime()))
             position, busy = found.position, busy or found.busy
-        position = self._with_feed(position)
+        position = self._with_baseline(self._with_feed(position))
         drained = self._sweep.complete and not busy and not position.swept
         checkpoint = self._is_checkpoint(position, (yield GetTime()))
         return Page(
@@ -148,13 +157,18 @@ class WatermarkPlanner:
         now_ms: float = yield GetTime()
         delay_ms, after = self._settings.delay_ms, index_key(position)
         up_to_ms, missed_ms = store_ms - delay_ms, float("-inf")
+        # Until the relay follows the feed, the feed has delivered nothing.
+        delivered_ms = self._feed.delivered_ms if self._fed else math.inf
         if position.feed:
-            return ScanTime(now_ms, store_ms, NO_CUTOFF, missed_ms)
+            return ScanTime(
+                now_ms, store_ms, NO_CUTOFF, missed_ms, delivered_ms, position.has_baseline
+            )
         if self._indexed and after is not None:
             # Later events are left to the index scan. Index times may be slightly later than event
             # timestamps.
             up_to_ms, missed_ms = after[0] - 1, after[0] - self._settings.index_period_ms
-        return ScanTime(now_ms, store_ms, Cutoff(up_to_ms, store_ms + delay_ms), missed_ms)
+        cutoff = Cutoff(up_to_ms, store_ms + delay_ms)
+        return ScanTime(now_ms, store_ms, cutoff, missed_ms, delivered_ms, position.has_baseline)
 
     def _scans(
         self, position: WatermarkPosition
@@ -188,22 +202,32 @@ class WatermarkPlanner:
                 pending_holes.settled(pid)
             else:
                 ranges.append(EventRange(pid, heads[pid].last + 1, hole.last))
-        taken, _ = yield from self._collector.take(ranges, heads, FoundBy.RECHECK, scan_time)
+        deletions = yield from self._collector.deletions([pid for pid, _, _ in ranges], scan_time)
+        taken, _ = yield from self._collector.take(
+            ranges, heads, FoundBy.RECHECK, scan_time, deletions
+        )
         yield from self._recheck_duty.rest(scan_time)
         return ScanResult(position, taken)
 
     def _page(
         self, found: ScanResult, by: FoundBy, before: WatermarkPosition, store_ms: int
     ) -> Page:
-        taken = found.taken
-        self._collector.ahead.note({one.row.persistence_id: one.head for one in taken})
+        taken, (moved_heads, lost) = found.taken, self._collector.deleted.drain()
+        self.lost += lost
+        self._collector.ahead.note(moved_heads)
+        self._collector.ahead.note({event.row.persistence_id: event.head for event in taken})
         rows = [
-            with_sort_key(one.row, one.head.sort_key(n)) for n, one in enumerate(taken, start=1)
+            with_sort_key(event.row, event.head.sort_key(count))
+            for count, event in enumerate(taken, start=1)
         ]
+        # The moved heads are committed before the first row, and the count of the lost with them.
+        deleted = DiscoveryStats(deleted=sum(last - first + 1 for _, first, last in lost))
         finds = self._samples(taken, by, store_ms)
-        end = self._with_feed(found.position.counting(DiscoveryStats.of(finds)))
-        marked = {RowKey(*one.row[:2]) for one in taken if one.late}
-        return Page(rows, replace(before, finds=finds), end, drained=False, late=marked)
+        window = replace(before.counting(deleted), finds=finds)
+        end = found.position.counting(deleted + DiscoveryStats.of(finds) if finds else deleted)
+        end = self._with_baseline(self._with_feed(end))
+        late = {RowKey(*event.row[:2]) for event in taken if event.late}
+        return Page(rows, window, end, drained=False, late=late, heads=moved_heads)
 
     def _samples(
         self, taken: Sequence[ReadyEvent], by: FoundBy, store_ms: int
@@ -231,6 +255,18 @@ class WatermarkPlanner:
         self._sweep.start_early()  # it had left events with future timestamps to the index
         return replace(position, feed=self._feed_from)
 
+    def _with_baseline(self, position: WatermarkPosition) -> WatermarkPosition:
+        """Give the position its baseline once a whole sweep has left no deleted events waiting."""
+        if position.has_baseline or not (
+            self._collector.records_deletions and self._sweep.complete
+        ):
+            return position
+        pending_holes = self._collector.pending_holes
+        if pending_holes.deleted or pending_holes.overflowed or self._sweep.repeat_pending:
+            return position
+        self._checkpoint_at_ms = float("-inf")
+        return replace(position, has_baseline=True)
+
     def _without_feed(self, position: WatermarkPosition) -> Page:
         self._catch_up()
         position = replace(position, feed="", swept="").counting(DiscoveryStats(feeds_lost=1))
@@ -238,8 +274,8 @@ class WatermarkPlanner:
 
     def _is_checkpoint(self, position: WatermarkPosition, now_ms: float) -> bool:
         """Return whether to commit without events: resume tokens expire, and sweeps are costly."""
-        tokens = (position.feed, position.swept)
-        if tokens == self._checkpoint or now_ms < self._checkpoint_at_ms:
+        progress = (position.feed, position.swept, position.has_baseline)
+        if progress == self._checkpoint or now_ms < self._checkpoint_at_ms:
             return False
-        self._checkpoint, self._checkpoint_at_ms = tokens, now_ms + _CHECKPOINT_MS
+        self._checkpoint, self._checkpoint_at_ms = progress, now_ms + _CHECKPOINT_MS
         return True

@@ -1,6 +1,7 @@
 """The requests that `bridge.core.watermark.planner` yields, and their responses."""
 
-from collections.abc import Collection, Iterable, Sequence
+import math
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -9,6 +10,8 @@ from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow
 
 __all__ = [
+    "Deletion",
+    "DeletionsRead",
     "EntitiesListed",
     "EventRange",
     "EventsRead",
@@ -20,6 +23,7 @@ __all__ = [
     "IndexKey",
     "IndexRead",
     "ListEntities",
+    "ReadDeletions",
     "ReadEvents",
     "ReadFeed",
     "ReadHeads",
@@ -102,6 +106,9 @@ class ListEntities:
 class EntitiesListed:
     """Entities, each with the highest sequence number ever allocated for it.
 
+    They include those whose events are all deleted, if the store records that. An entity may recur
+    on another page with a lower number.
+
     Attributes:
         next: the paging token for the following entities; empty if there are none.
     """
@@ -138,16 +145,41 @@ class ReadEvents:
 
 @dataclass(frozen=True, slots=True)
 class EventsRead:
-    """The existing rows of a range, by sequence number, and whether the range may have more.
-
-    Attributes:
-        deleted_to: the sequence number up to which the store has recorded a deletion of the
-            entity's events. Only a thorough read fetches it.
-    """
+    """The existing rows of a range, by sequence number, and whether the range may have more."""
 
     rows: Sequence[JournalRow]
     more: bool
-    deleted_to: int = 0
+
+
+class Deletion(NamedTuple):
+    """The sequence number up to which the application has deleted an entity's events.
+
+    Attributes:
+        at_init: that number when `bridge init` first ran; None if it has noted no deletions.
+    """
+
+    to: int
+    at_init: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReadDeletions:
+    """Read how far the entities' events are deleted. Response: DeletionsRead."""
+
+    persistence_ids: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class DeletionsRead:
+    """The deletions of those entities that have one.
+
+    Attributes:
+        delivered_ms: for a store that fills deleted events in from its stream, as DynamoDB does:
+            the store's time up to which it has read that stream.
+    """
+
+    by_entity: Mapping[str, Deletion]
+    delivered_ms: float = math.inf
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,6 +227,7 @@ StoreRequest = (
     | ListEntities
     | ReadHeads
     | ReadEvents
+    | ReadDeletions
 )
 
 

@@ -1,5 +1,6 @@
 """Types shared by all scans of an unordered store."""
 
+import math
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -45,16 +46,25 @@ class ScanTime:
         store_ms: the store's clock.
         cutoff: decides which events the scan may publish.
         missed_ms: the index scan is past this time, so it has missed any older event.
+        delivered_ms: the change feed has delivered all events that were written before this time,
+            on the monotonic clock. Without a feed there is nothing to wait for.
+        has_baseline: see `WatermarkPosition`.
     """
 
     now_ms: float
     store_ms: int
     cutoff: Cutoff
     missed_ms: float
+    delivered_ms: float = math.inf
+    has_baseline: bool = True
 
     def store_ms_at(self, now_ms: float) -> int:
         """Estimate the store's clock at a later monotonic time."""
         return self.store_ms + int(now_ms - self.now_ms)
+
+    def monotonic_ms_at(self, store_ms: float) -> float:
+        """Convert a time of the store's clock to the monotonic clock."""
+        return self.now_ms + store_ms - self.store_ms
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from typing import Any
 from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.watermark.collector import EventCollector
+from bridge.core.watermark.deletions import KnownDeletions
 from bridge.core.watermark.feed_scan import FeedScan
 from bridge.core.watermark.requests import (
     EntitiesListed,
@@ -30,11 +31,13 @@ class _Listing:
         last: the highest sequence number of each unfinished entity.
         next: the paging token for the following entities.
         feed_reads: the number of feed reads at the time of the listing.
+        deletions: those of the unfinished entities; None until they are read.
     """
 
     last: dict[str, int]
     next: str
     feed_reads: int
+    deletions: KnownDeletions | None = None
 
 
 class Sweep:
@@ -89,16 +92,21 @@ class Sweep:
         listing = self._listing
         heads = yield from self._collector.ahead.heads(listing.last)
         ranges = [
-            r
+            wanted
             for pid, last in listing.last.items()
-            for r in unpublished_up_to(pid, heads[pid], last)
+            for wanted in unpublished_up_to(pid, heads[pid], last)
         ]
+        if listing.deletions is None:
+            unfinished = dict.fromkeys(wanted.persistence_id for wanted in ranges)
+            listing.deletions = yield from self._collector.deletions(unfinished, scan_time)
         if ranges and position.feed and self._feed.drained_at <= listing.feed_reads:
             # The feed may be about to deliver them, in commit order.
             listing.last = {pid: listing.last[pid] for pid, _, _ in ranges}
             yield from self._pace.rest(scan_time)
             return ScanResult(position, busy=True)
-        taken, left = yield from self._collector.take(ranges, heads, FoundBy.SWEEP, scan_time)
+        taken, left = yield from self._collector.take(
+            ranges, heads, FoundBy.SWEEP, scan_time, listing.deletions
+        )
         if left:
             listing.last = {pid: last for pid, last in listing.last.items() if pid in left}
             return ScanResult(position, taken, busy=True)

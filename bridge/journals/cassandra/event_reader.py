@@ -1,7 +1,6 @@
 """Read the events of many entities concurrently, in bounded memory, tolerating single failures."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import chain, count
 
 from cassandra import ReadFailure
@@ -93,21 +92,9 @@ class CassandraEventReader:
     def _read_singly(
         self, ranges: Sequence[EventRange], limits: PageLimits
     ) -> Iterator[EventsRead]:
-        deleted = [self._deleted_to(wanted.persistence_id) for wanted in ranges]
         pending = [self._query(next(self._table.slices(wanted))) for wanted in ranges]
-        for wanted, first, deleted_to in zip(ranges, pending, deleted, strict=True):
-            response = self._collect(wanted, first, limits)
-            yield replace(response, deleted_to=deleted_to) if deleted_to else response
-
-    def _deleted_to(self, persistence_id: str) -> int:
-        """Query this before the events, so that any event missing afterwards is known as
-        deleted.
-        """
-        if self._serial is None or not self._table.is_akka:
-            return 0
-        statement = bound(self._session, self._table.statement("deleted"), (persistence_id,))
-        found = self._session.execute(statement).one()
-        return found[0] or 0 if found else 0
+        for wanted, first in zip(ranges, pending, strict=True):
+            yield self._collect(wanted, first, limits)
 
     def _query(self, part: Slice) -> ResponseFuture:
         statement = bound(self._session, self._select, part._asdict(), self._serial)

@@ -7,7 +7,7 @@ from cassandra.cluster import Session
 from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.messages import SAMPLED_ENTITIES, deletes_without_feed
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["has_table", "inspect", "wrong_columns"]
@@ -46,7 +46,7 @@ def _findings(session: Session, table: CassandraTable) -> Iterator[Finding]:
     missing = [name for name in (table.table, "bridge_state") if not _columns(session, table, name)]
     if missing:
         yield error(f"{' and '.join(missing)} not created yet", "run `bridge init`")
-    elif table.layout != "bridge" and not problems:
+    if table.layout != "bridge" and not problems:
         yield from _third_party_risks(session, table)
 
 
@@ -65,6 +65,11 @@ def _third_party_risks(session: Session, table: CassandraTable) -> Iterator[Find
 
 
 def _compaction(session: Session, table: CassandraTable) -> Iterator[Finding]:
+    if table.is_akka:
+        recorded = session.execute(f"{table.statement('metadata')} LIMIT {SAMPLED_ENTITIES}")
+        if any(deleted_to for _, deleted_to in recorded):
+            yield deletes_without_feed(f"table {table.table}", f"{table.metadata_table} says so")
+            return
     firsts = (
         f"SELECT persistence_id, partition_nr, sequence_nr FROM {table.full_name} "
         f"PER PARTITION LIMIT 1 LIMIT {SAMPLED_ENTITIES}"
@@ -73,7 +78,9 @@ def _compaction(session: Session, table: CassandraTable) -> Iterator[Finding]:
         # Akka may put the last events of one partition at the start of the next.
         if number and number > partition * table.partition_size + 1:
             entity = shortened(repr(persistence_id))
-            yield compacted(f"table {table.table}", f"entity {entity} lacks event {number - 1}")
+            yield deletes_without_feed(
+                f"table {table.table}", f"entity {entity} lacks event {number - 1}"
+            )
             return
 
 

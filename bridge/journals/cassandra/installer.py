@@ -7,12 +7,14 @@ from functools import partial
 from cassandra.cluster import Session
 
 from bridge.errors import UnavailableError
+from bridge.journals.cassandra.deletions import CassandraDeletions, notes_key
 from bridge.journals.cassandra.inspect import has_table, inspect, wrong_columns
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
 from bridge.journals.ports.findings import Inspection, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import holds_events, refuse_role
+from bridge.journals.watermark.install import noting_deletions
 
 __all__ = ["CassandraInstaller"]
 
@@ -41,12 +43,18 @@ class CassandraInstaller(Installer):
     def install(self, relay_role: str | None) -> None:
         for statement in self.plan(relay_role):
             self._change(statement)
+        if self._table.layout != "bridge":
+            with noting_deletions(), self._session() as session:
+                # With a wrong partition size, existing events would look deleted.
+                if not inspect(session, self._table).errors:
+                    CassandraDeletions(self._relay, session, self._table).note_at_init()
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         _refuse_role(relay_role)
         app, journal = (part.replace("'", "''") for part in self._relay)
         state = f"{self._table.keyspace}.bridge_state"
-        forget = f"DELETE FROM {state} WHERE app = '{app}' AND journal = '{journal}'"
+        partitions = f"app = '{app}' AND journal IN ('{journal}', '{notes_key((app, journal))[1]}')"
+        forget = f"DELETE FROM {state} WHERE {partitions}"
         drop = self._table.state("drop") + " -- only if it is empty"
         return [*self._drops(drop_events=drop_events), forget, drop]
 
@@ -63,7 +71,8 @@ class CassandraInstaller(Installer):
         with self._session() as session:
             if not has_table(session, self._table, "bridge_state"):
                 return
-            session.execute(session.prepare(self._table.state("forget")), self._relay)
+            for partition in (self._relay, notes_key(self._relay)):
+                session.execute(session.prepare(self._table.state("forget")), partition)
             empty = session.execute(self._table.state("others")).one() is None
         if empty:
             self._change(self._table.state("drop"))

@@ -16,6 +16,7 @@ from bridge.core.watermark.requests import (
 )
 from bridge.drivers.failures import not_connected
 from bridge.errors import SetupError
+from bridge.journals.cassandra.deletions import CassandraDeletions
 from bridge.journals.cassandra.event_reader import CassandraEventReader
 from bridge.journals.cassandra.index import TagIndex, TimeIndex
 from bridge.journals.cassandra.inspect import has_table
@@ -23,6 +24,8 @@ from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
 from bridge.journals.ports.state import StateChange
 from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.watermark.events import deleted_number
+from bridge.journals.watermark.store import DeletionReader
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraStore"]
@@ -33,6 +36,8 @@ _AT_ONCE = 64
 _BEFORE_ALL = -(2**63)
 """No partition has this token."""
 
+_LAST_TOKEN = 2**63 - 1
+
 
 class CassandraStore:
     """Reads one shard of the journal of `relay`, (app, journal)."""
@@ -42,6 +47,8 @@ class CassandraStore:
     ) -> None:
         self.display_name = relay[1]
         self.indexed = False
+        self.deletions: DeletionReader | None = None
+        self._relay = relay
         self._table = table
         self._cluster = CassandraSession(url)
         self._witness = Witness(CassandraState(relay, table), shard=shard)
@@ -55,6 +62,8 @@ class CassandraStore:
         self._index = kind(session, self._table)
         with cassandra_errors("looking for the index by time"):
             self.indexed = has_table(session, self._table, self._table.index_table)
+        if self._table.layout != "bridge":
+            self.deletions = CassandraDeletions(self._relay, session, self._table)
         self._session = session
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
@@ -147,16 +156,32 @@ def list_entities(session: Session, table: CassandraTable, after: str) -> Entiti
     Raises:
         SetupError: an event is in a partition that the relay would not read.
     """
-    values = (int(after) if after else _BEFORE_ALL, _LISTED)
+    start = int(after) if after else _BEFORE_ALL
     with cassandra_errors("listing entities"):
-        rows = session.execute(bound(session, table.statement("entities"), values)).all()
-        end = ""
-        if len(rows) == _LISTED:
-            # Two keys may share a token, so the last token is read whole with the next page.
-            rows = [row for row in rows if row[2] != rows[-1][2]]
-            end = str(rows[-1][2])
-        found = [(pid, number or 0) for pid, number, _ in rows]
-        return EntitiesListed(_highest(session, table, found) if table.is_akka else found, end)
+        found, end = _token_page(session, table.statement("entities"), start)
+        if not table.is_akka:
+            return EntitiesListed(found, end)
+        # An entity whose events are all deleted is only in the metadata. Both tables are paged by
+        # the same range of tokens, although an entity has another token in each.
+        up_to = int(end) if end else _LAST_TOKEN
+        deleted, sooner = _token_page(session, table.statement("deleted_entities"), start, up_to)
+        highest = {pid: deleted_number(to) for pid, to in deleted}
+        for pid, number in _highest(session, table, found):
+            highest[pid] = max(number, highest.get(pid, 0))
+        return EntitiesListed(list(highest.items()), sooner or end)
+
+
+def _token_page(
+    session: Session, statement: str, *tokens: int
+) -> tuple[list[tuple[str, int]], str]:
+    """Return one page of entities, each with a number, and its last token if more may follow."""
+    rows = session.execute(bound(session, statement, (*tokens, _LISTED))).all()
+    end = ""
+    if len(rows) == _LISTED:
+        # Two keys may share a token, so the last token is read whole with the next page.
+        rows = [row for row in rows if row[2] != rows[-1][2]]
+        end = str(rows[-1][2])
+    return [(pid, number or 0) for pid, number, _ in rows], end
 
 
 def _highest(

@@ -1,21 +1,21 @@
 """Read the events of many entities concurrently, in bounded memory."""
 
+import math
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Executor
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
-from bridge.core.watermark.requests import EventRange, EventsRead
+from bridge.core.watermark.requests import Deletion, DeletionsRead, EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb.items import Item
 
-__all__ = ["DynamodbEventReader"]
+__all__ = ["DynamodbDeletions", "DynamodbEventReader"]
 
 
 class DynamodbEventReader:
@@ -34,30 +34,19 @@ class DynamodbEventReader:
         self._table = table
         self._threads = threads
 
-    def read(
-        self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
-    ) -> list[EventsRead]:
+    def read(self, ranges: Sequence[EventRange], limits: PageLimits) -> list[EventsRead]:
         """Implement `UnorderedStore.read`."""
-        compacts = self._table.layout == "actor-ts"
-        read = self._read_compacted if thorough and compacts else self._read_one
         with dynamodb_errors("reading events"):
             return read_in_groups(
-                ranges, limits, lambda some, each: self._threads.map(partial(read, each), some)
+                ranges,
+                limits,
+                lambda some, each: self._threads.map(partial(self._read_one, each), some),
             )
 
-    def _read_compacted(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
-        """Read item 0 first, so that an event missing below its `deletedTo` is known as deleted."""
-        metadata = next(self._items(EventRange(wanted.persistence_id, 0, 0), 1), {})
-        deleted_to = int(metadata.get("deletedTo", {}).get("N", 0))
-        found = self._read_one(limits, wanted)
-        if self._feed is not None and found.rows:
-            # Deleted events were written before the next one. Their images may be still unread.
-            later = next(
-                (row for row in found.rows if row.sequence_nr > deleted_to), found.rows[-1]
-            )
-            if not self._feed.has_read(later.timestamp_ms):
-                return found
-        return replace(found, deleted_to=deleted_to)
+    def deleted_to(self, persistence_id: str) -> int:
+        """Return `deletedTo` of the entity's item 0; raises boto3's errors."""
+        metadata = next(self._items(EventRange(persistence_id, 0, 0), 1), None)
+        return 0 if metadata is None else self._table.last_number(metadata)
 
     def _read_one(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
         items = self._items(wanted, limits.max_rows + 1)
@@ -91,3 +80,22 @@ class DynamodbEventReader:
         }
         for page in self._client.get_paginator("query").paginate(**query):
             yield from page["Items"]
+
+
+class DynamodbDeletions:
+    """A `DeletionReader` for actor-ts. `bridge init` notes nothing: the table is not bridge's."""
+
+    def __init__(
+        self, events: DynamodbEventReader, threads: Executor, feed: StreamFeed | None
+    ) -> None:
+        self._events = events
+        self._threads = threads
+        self._feed = feed
+
+    def read(self, persistence_ids: Sequence[str]) -> DeletionsRead:
+        with dynamodb_errors("querying deleted events"):
+            numbers = list(self._threads.map(self._events.deleted_to, persistence_ids))
+        deleted = {
+            pid: Deletion(to) for pid, to in zip(persistence_ids, numbers, strict=True) if to
+        }
+        return DeletionsRead(deleted, math.inf if self._feed is None else self._feed.delivered_ms())

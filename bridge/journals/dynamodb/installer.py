@@ -17,7 +17,7 @@ from bridge.journals.dynamodb.table import (
 )
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer
-from bridge.journals.shared.messages import compacted, holds_events, refuse_role
+from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb.items import HEADS_INDEX
 
@@ -138,13 +138,13 @@ class DynamodbInstaller(Installer):
         if not any(sample["Items"]):
             return
         if not found.has_images:
-            hint = "let the table's stream carry NEW_IMAGE: deleted events are published from it"
-            yield compacted(f"table {name}", "an item has deletedTo", hint)
+            hint = "let the table's stream carry NEW_IMAGE, as `bridge init` does if it is off"
+            yield deletes_without_feed(f"table {name}", "an item has deletedTo", hint)
             return
         yield warning(
             f"table {name} is compacted (an item has deletedTo): a deleted event is published from "
             "the stream, and is lost if the relay has not read that part of it",
-            "keep a relay running, and alert on `stream_skipped` and `stream_trimmed` in its log",
+            "keep a relay running; it reports such a loss as `deleted_unpublished`",
         )
 
     @contextmanager

@@ -15,12 +15,13 @@ from bridge.core.watermark.requests import (
 from bridge.drivers.failures import not_connected
 from bridge.journals.aws.clients import AT_ONCE
 from bridge.journals.dynamodb.clients import Clients
-from bridge.journals.dynamodb.event_reader import DynamodbEventReader
+from bridge.journals.dynamodb.event_reader import DynamodbDeletions, DynamodbEventReader
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.sweep import EntityLister
 from bridge.journals.dynamodb.table import DynamodbTable, TableDescription, describe
 from bridge.journals.shared.restores.witness import mismatch
+from bridge.journals.watermark.store import DeletionReader
 from bridge.writer.aws_errors import dynamodb_errors
 
 __all__ = ["DynamodbStore"]
@@ -32,6 +33,7 @@ class DynamodbStore:
     def __init__(self, relay: tuple[str, str], url: str, table: DynamodbTable) -> None:
         self.display_name = relay[1]
         self.indexed = False
+        self.deletions: DeletionReader | None = None
         self._relay = relay
         self._table = table
         self._clients = Clients(url)
@@ -53,6 +55,8 @@ class DynamodbStore:
         self._events = DynamodbEventReader(
             self._clients.tables, self._table, self._threads, self._feed
         )
+        if self._table.layout == "actor-ts":
+            self.deletions = DynamodbDeletions(self._events, self._threads, self._feed)
         self._found = found
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
@@ -86,10 +90,14 @@ class DynamodbStore:
         return EntitiesListed(entities, listed.next)
 
     def read(
-        self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
+        self,
+        ranges: Sequence[EventRange],
+        limits: PageLimits,
+        *,
+        thorough: bool,  # noqa: ARG002 - every read is consistent
     ) -> Sequence[EventsRead]:
         self._connected()
-        return self._events.read(ranges, limits, thorough=thorough)
+        return self._events.read(ranges, limits)
 
     def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         self._connected()

@@ -41,13 +41,13 @@ class StreamFeed:
 
     Attributes:
         images: of the events whose keys it keeps.
-        has_read: see `StreamShards.has_read`.
+        delivered_ms: see `StreamShards.delivered_ms`.
     """
 
     def __init__(self, shards: StreamShards, now_ms: Callable[[], int]) -> None:
         self._shards = shards
         self.images = shards.images
-        self.has_read = shards.has_read
+        self.delivered_ms = shards.delivered_ms
         self._now_ms = now_ms
         self._keys: list[IndexKey] = []
         self._polled: list[IndexKey] = []

@@ -95,10 +95,10 @@ class StreamShards:
         ]
         return min(times, default=None)
 
-    def has_read(self, written_ms: int) -> bool:
-        """Return whether all records of events that were written up to this time are read."""
+    def delivered_ms(self) -> int:
+        """Return a time such that the records of all events that were written before are read."""
         complete_to_ms = min((one.complete_to_ms for one in self._followed.values()), default=0)
-        return written_ms + _FRESH_MS <= complete_to_ms  # the time is of a writer's clock
+        return complete_to_ms - _FRESH_MS  # it is compared with the writers' clocks
 
     def poll(self, keys: list[IndexKey], threads: Executor, now_ms: int, *, all_: bool) -> None:
         """Append the next keys of the shards that are due: all, or only the slowest ones.

@@ -113,14 +113,14 @@ def _by_table(client: Any, table: DynamodbTable, position: _ScanPosition) -> _Li
     request = {
         **_request(table, position),
         "ConsistentRead": True,
-        "ProjectionExpression": "#entity, #number",
+        "ProjectionExpression": "#entity, #number, deletedTo",
         "ExpressionAttributeNames": {"#entity": table.entity, "#number": table.number},
     }
     if position.after:
         request["ExclusiveStartKey"] = table.key_of(position.after, _AFTER_ALL)
     page = client.scan(**request)
     # items come in ascending order, so the last one wins
-    last = dict(table.key(item) for item in page["Items"])
+    last = {table.key(item)[0]: table.last_number(item) for item in page["Items"]}
     if "LastEvaluatedKey" not in page:
         return _Listed(list(last.items()), None)
     entity, _ = table.key(page["LastEvaluatedKey"])
@@ -144,9 +144,9 @@ def _last_number(client: Any, table: DynamodbTable, persistence_id: str) -> int:
         "Limit": 1,
         "ScanIndexForward": False,
         "KeyConditionExpression": "#entity = :entity",
-        "ProjectionExpression": "#entity, #number",
+        "ProjectionExpression": "#entity, #number, deletedTo",
         "ExpressionAttributeNames": {"#entity": table.entity, "#number": table.number},
         "ExpressionAttributeValues": {":entity": {"S": persistence_id}},
     }
     found: list[Item] = client.query(**request)["Items"]
-    return table.key(found[0])[1] if found else 0
+    return table.last_number(found[0]) if found else 0

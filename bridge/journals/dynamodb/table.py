@@ -9,7 +9,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.shared.rows.mapper import manifest
-from bridge.journals.watermark.events import converted
+from bridge.journals.watermark.events import converted, deleted_number
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb.items import Item
 
@@ -48,6 +48,11 @@ class DynamodbTable:
     def key(self, item: Item) -> tuple[str, int]:
         """Return an item's persistence id and sequence number."""
         return item[self.entity]["S"], int(Decimal(item[self.number]["N"]))
+
+    def last_number(self, item: Item) -> int:
+        """Return an event's sequence number; for item 0, the number up to which it has deleted."""
+        _, number = self.key(item)
+        return number or deleted_number(Decimal(item.get("deletedTo", {}).get("N", 0)))
 
     def key_of(self, persistence_id: str, number: int) -> Item:
         """Return the primary key for a persistence id and sequence number."""

@@ -6,6 +6,8 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.paging import PageLimits, cut_page
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import (
+    Deletion,
+    DeletionsRead,
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -18,8 +20,9 @@ from bridge.drivers.failures import not_connected
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.identity import MemoryIdentity
 from bridge.journals.shared.restores.witness import new_token
+from bridge.journals.watermark.store import DeletionReader
 
-__all__ = ["MemoryFeed", "MemoryUnorderedStore"]
+__all__ = ["MemoryDeletions", "MemoryFeed", "MemoryUnorderedStore"]
 
 _LISTED = 3
 """Entities in one page of a sweep; few, so that tests can write between two pages."""
@@ -44,6 +47,38 @@ class MemoryFeed:
             return [stored.row for stored in self._database.rows()]
 
 
+class MemoryDeletions:
+    """A `DeletionReader`. Deletions are in the database's log, so a crash or a restore undoes them.
+
+    The log keeps the deleted rows, as a change feed does.
+    """
+
+    def __init__(self, database: MemoryDatabase) -> None:
+        self._database = database
+
+    def delete(self, persistence_id: str, up_to: int) -> None:
+        """Delete an entity's events up to a sequence number, as after a snapshot."""
+        self._database.write_state({("deleted", "now", persistence_id): str(up_to)})
+
+    def note_at_init(self) -> None:
+        """Note the present deletions, as `bridge init` does."""
+        noted = {("deleted", "at init", pid): str(to) for pid, to in self.all().items()}
+        self._database.write_state(noted)
+
+    def all(self, when: str = "now") -> dict[str, int]:
+        """Return the sequence number up to which each entity is deleted, now or "at init"."""
+        with self._database.lock:
+            state = self._database.state()
+        return {key[2]: int(to) for key, to in state.items() if key[:2] == ("deleted", when)}
+
+    def read(self, persistence_ids: Sequence[str]) -> DeletionsRead:
+        now, at_init = self.all(), self.all("at init")
+        deleted = now.keys() & set(persistence_ids)
+        return DeletionsRead(
+            {pid: Deletion(now[pid], at_init.get(pid, 0)) for pid in sorted(deleted)}
+        )
+
+
 class MemoryUnorderedStore:
     """An `UnorderedStore` over a `MemoryDatabase`.
 
@@ -51,6 +86,7 @@ class MemoryUnorderedStore:
         now_ms: the store's clock.
         indexes: whether the index shows an event yet. A read by key always finds it.
         claimed: persistence id → highest sequence number that a writer reserved, written or not.
+        deletions: None if the application deletes no events.
     """
 
     def __init__(
@@ -66,11 +102,14 @@ class MemoryUnorderedStore:
         token: Callable[[], str] = new_token,
         shard: int = 0,
         feed: MemoryFeed | None = None,
+        deletions: MemoryDeletions | None = None,
     ) -> None:
         self.display_name = self.shown = name  # `shown` is its name in 0.1.0
         self.indexed = indexed
         self._database = database
         self._feed = feed
+        self._deletions = deletions
+        self.deletions: DeletionReader | None = deletions
         self._now_ms = now_ms
         self._indexes = indexes
         self._claimed = claimed or {}
@@ -102,7 +141,7 @@ class MemoryUnorderedStore:
         return IndexRead(found[:limit], found[limit - 1] if len(found) > limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
-        last = dict(self._claimed)
+        last = {**self._deleted_to(), **self._claimed}
         for row in self._rows():
             last[row.persistence_id] = max(last.get(row.persistence_id, 0), row.sequence_nr)
         remaining = sorted(pid for pid in last if pid > after)
@@ -139,4 +178,9 @@ class MemoryUnorderedStore:
         if self._life != self._database.lives:
             raise not_connected(self.display_name)
         with self._database.lock:
-            return [stored.row for stored in self._database.rows()]
+            deleted_to = self._deleted_to()
+            rows = (stored.row for stored in self._database.rows())
+            return [row for row in rows if row.sequence_nr > deleted_to.get(row.persistence_id, 0)]
+
+    def _deleted_to(self) -> Mapping[str, int]:
+        return {} if self._deletions is None else self._deletions.all()

@@ -15,7 +15,7 @@ from bridge.journals.mongodb.client import Documents, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.event_reader import events_of
 
-__all__ = ["ChangeStream"]
+__all__ = ["ChangeStream", "has_change_streams"]
 
 _Stream = change_stream.ChangeStream[dict[str, Any]]
 
@@ -65,17 +65,6 @@ class ChangeStream:
         self._require_same = require_same
         self._stream: _Stream | None = None
         self._timeouts = 0
-
-    def is_offered(self) -> bool:
-        """Check whether the server supports change streams."""
-        with mongodb_errors("opening a change stream"):
-            try:
-                self._documents().watch(_PIPELINE).close()
-            except OperationFailure as e:
-                if e.code not in _NOT_OFFERED:
-                    raise
-                return False
-        return True
 
     def end(self) -> str:
         with mongodb_errors("opening a change stream"):
@@ -143,6 +132,18 @@ class ChangeStream:
             if session.operation_time is None:
                 raise _incomplete("operation time")
             return session.operation_time
+
+
+def has_change_streams(documents: Documents) -> bool:
+    """Check whether the server supports change streams."""
+    with mongodb_errors("opening a change stream"):
+        try:
+            documents.watch(_PIPELINE).close()
+        except OperationFailure as e:
+            if e.code not in _NOT_OFFERED:
+                raise
+            return False
+    return True
 
 
 def _token(stream: _Stream) -> str:

@@ -62,6 +62,11 @@ class MongodbCollection:
         return self.metadata_name or "events_meta"
 
     @property
+    def records_deletions(self) -> bool:
+        """Whether the application records in `metadata` how far it has deleted each entity."""
+        return self.layout == "actor-ts"
+
+    @property
     def fields(self) -> Fields:
         """The field names of this layout."""
         return _FIELDS[self.layout]

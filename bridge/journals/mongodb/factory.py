@@ -21,7 +21,9 @@ FACTORIES: Final = WatermarkFactories(
     new_store=lambda target, shard: MongodbStore(
         target.relay, target.url, _collection(target), shard, target.journal.ordering
     ),
-    new_installer=lambda target: MongodbInstaller(target.relay, target.url, _collection(target)),
+    new_installer=lambda target: MongodbInstaller(
+        target.relay, target.url, _collection(target), target.journal.ordering
+    ),
     new_source=lambda target, heads, max_bytes: MongodbSource(
         target.url, _collection(target), heads, max_bytes
     ),

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
+from bridge.journals.mongodb.change_stream import has_change_streams
 from bridge.journals.mongodb.client import (
     MongodbClient,
     MongodbDatabase,
@@ -12,14 +13,21 @@ from bridge.journals.mongodb.client import (
     mongodb_errors,
 )
 from bridge.journals.mongodb.collection import MongodbCollection
+from bridge.journals.mongodb.deletions import MongodbDeletions
 from bridge.journals.mongodb.state import STATE
 from bridge.journals.ports.findings import Finding, Inspection, error, refuse, warning
 from bridge.journals.ports.journal import Installer
-from bridge.journals.shared.messages import compacted, holds_events, refuse_role
+from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
+from bridge.journals.watermark.install import noting_deletions
 
 __all__ = ["MongodbInstaller"]
 
 _TIME_INDEX = "bridge_by_time"
+
+_FOLLOW = (
+    "run MongoDB as a replica set (one member is enough) with `ordering: auto`, so that the relay "
+    "follows the change stream"
+)
 
 _refuse_role = partial(
     refuse_role, database="MongoDB", instead="grant readWrite on the journal's database"
@@ -27,9 +35,20 @@ _refuse_role = partial(
 
 
 class MongodbInstaller(Installer):
-    """Creates the indexes for the relay (app, journal); collections are created implicitly."""
+    """Creates the indexes for the relay (app, journal); collections are created implicitly.
 
-    def __init__(self, relay: tuple[str, str], url: str, collection: MongodbCollection) -> None:
+    Args:
+        ordering: as for `MongodbStore`.
+    """
+
+    def __init__(
+        self,
+        relay: tuple[str, str],
+        url: str,
+        collection: MongodbCollection,
+        ordering: str = "auto",
+    ) -> None:
+        self._ordering = ordering
         self._relay = relay
         self._url = url
         self._collection = collection
@@ -49,6 +68,9 @@ class MongodbInstaller(Installer):
         with self._database() as database:
             for name, keys in self._missing(database).items():
                 database[self._collection.name].create_index(keys, name=name)
+        if self._collection.records_deletions:
+            with noting_deletions(), self._database() as database:
+                self._deletions(database).note_at_init()
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         _refuse_role(relay_role)
@@ -57,10 +79,10 @@ class MongodbInstaller(Installer):
             remove = f"{events}.drop()" + ("" if drop_events else " // only if it is empty")
         else:
             remove = f"{events}.dropIndex({json.dumps(_TIME_INDEX)})"
-        forget = json.dumps({"_id": "/".join(self._relay)})
+        forget = json.dumps({"_id": {"$regex": f"^{'/'.join(self._relay)}(/|$)"}})
         return [
             remove,
-            f"db.{STATE}.deleteOne({forget})",
+            f"db.{STATE}.deleteMany({forget})",
             f"db.{STATE}.drop() // only if it is empty",
         ]
 
@@ -75,13 +97,14 @@ class MongodbInstaller(Installer):
                 raise holds_events(self._collection.name)
             else:
                 events.drop()
+            self._deletions(database).forget()
             database[STATE].delete_one({"_id": "/".join(self._relay)})
             if database[STATE].find_one() is None:
                 database[STATE].drop()
 
     def inspect(self) -> Inspection:
         with self._database() as database:
-            return Inspection(tuple(_findings(database, self._collection)))
+            return Inspection(tuple(_findings(database, self._collection, self._ordering)))
 
     def _missing(self, database: MongodbDatabase) -> dict[str, list[tuple[str, int]]]:
         """Return the keys of the indexes to create, by name."""
@@ -91,6 +114,9 @@ class MongodbInstaller(Installer):
             wanted["bridge_by_entity"] = self._collection.entity_index
         events = database[self._collection.name]
         return {name: keys for name, keys in wanted.items() if not is_indexed(events, keys)}
+
+    def _deletions(self, database: MongodbDatabase) -> MongodbDeletions:
+        return MongodbDeletions(self._relay, self._collection, lambda: database)
 
     @contextmanager
     def _database(self) -> Iterator[MongodbDatabase]:
@@ -117,7 +143,9 @@ def layout_problem(database: MongodbDatabase, collection: MongodbCollection) -> 
     return None
 
 
-def _findings(database: MongodbDatabase, collection: MongodbCollection) -> Iterator[Finding]:
+def _findings(
+    database: MongodbDatabase, collection: MongodbCollection, ordering: str
+) -> Iterator[Finding]:
     problem = layout_problem(database, collection)
     if problem is not None:
         yield problem
@@ -134,8 +162,9 @@ def _findings(database: MongodbDatabase, collection: MongodbCollection) -> Itera
             "run `bridge init`",
         )
     if collection.layout == "actor-ts":
-        if database[collection.metadata].find_one({"deletedTo": {"$gt": 0}}) is not None:
-            yield compacted(collection.name, f"{collection.metadata} says so")
+        deletes = database[collection.metadata].find_one({"deletedTo": {"$gt": 0}}) is not None
+        if deletes and (ordering == "watermark" or not has_change_streams(events)):
+            yield deletes_without_feed(collection.name, f"{collection.metadata} says so", _FOLLOW)
         yield warning(
             "an append of several events that fails for the application may have stored the first "
             "ones, which are published",

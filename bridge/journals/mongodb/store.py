@@ -1,7 +1,6 @@
 """The `UnorderedStore` for MongoDB."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import chain
 from typing import Any
@@ -20,7 +19,7 @@ from bridge.core.watermark.requests import (
 )
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError, shortened
-from bridge.journals.mongodb.change_stream import ChangeStream
+from bridge.journals.mongodb.change_stream import ChangeStream, has_change_streams
 from bridge.journals.mongodb.client import (
     Document,
     Documents,
@@ -30,10 +29,12 @@ from bridge.journals.mongodb.client import (
     mongodb_errors,
 )
 from bridge.journals.mongodb.collection import MongodbCollection
+from bridge.journals.mongodb.deletions import MongodbDeletions
 from bridge.journals.mongodb.event_reader import MongodbEventReader
 from bridge.journals.mongodb.state import MongodbState
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.rows.mapper import usable_id
+from bridge.journals.watermark.store import DeletionReader
 
 __all__ = ["MongodbStore"]
 
@@ -73,6 +74,10 @@ class MongodbStore:
         self._witness = Witness(self._state, shard=shard)
         self._database: MongodbDatabase | None = None
         self._ordering = ordering
+        self._deletions = MongodbDeletions(relay, collection, self._connected)
+        self.deletions: DeletionReader | None = (
+            self._deletions if collection.records_deletions else None
+        )
         self._stream = ChangeStream(
             self._documents, collection, lambda: self._state.require_unchanged(self._connected())
         )
@@ -93,7 +98,7 @@ class MongodbStore:
 
     def change_feed(self) -> ChangeStream | None:
         """Return the change stream; raise `SetupError` if it is required and not offered."""
-        if self._ordering != "watermark" and self._stream.is_offered():
+        if self._ordering != "watermark" and has_change_streams(self._documents()):
             return self._stream
         if self._ordering == "change_stream":
             raise SetupError(
@@ -129,34 +134,35 @@ class MongodbStore:
 
     def entities(self, after: str) -> EntitiesListed:
         """List entities; `after` is the previous page's last one, prefixed with ``=``."""
-        pid, last = (key for key, _ in self._collection.entity_index)
+        start = after[1:] if after else None
         with mongodb_errors("listing entities"):
-            events = self._documents()
-            found = events.find(
-                {pid: {"$gt": after[1:]}} if after else {}, {"_id": 0, pid: 1, last: 1}
-            )
-            keys = list(found.sort(self._collection.entity_index).limit(_LISTED))
-            known = dict(self._keys(keys))
-            if len(keys) < _LISTED:
-                return EntitiesListed(list(known.items()), "")
-            end = keys[-1][pid]  # it may have more keys, which the next page skips
-            highest = events.find({pid: end}, {"_id": 0, last: 1}).sort(last, -1).limit(1)
-            known.update((end, int(one[last])) for one in highest)
-        return EntitiesListed(list(known.items()), f"={end}")
+            known, end = self._entities_with_events(start)
+            if self._collection.records_deletions:
+                deleted, end = self._deletions.listed(start or "", end, _LISTED)
+                known |= {pid: max(to, known.get(pid, 0)) for pid, to in deleted.items()}
+        return EntitiesListed(list(known.items()), "" if end is None else f"={end}")
+
+    def _entities_with_events(self, after: str | None) -> tuple[dict[str, int], str | None]:
+        """Return one page of last sequence numbers, and its last entity if more may follow."""
+        pid, last = (key for key, _ in self._collection.entity_index)
+        events = self._documents()
+        found = events.find(
+            {} if after is None else {pid: {"$gt": after}}, {"_id": 0, pid: 1, last: 1}
+        )
+        keys = list(found.sort(self._collection.entity_index).limit(_LISTED))
+        known = dict(self._keys(keys))
+        if len(keys) < _LISTED:
+            return known, None
+        end = keys[-1][pid]  # it may have more keys, which the next page skips
+        highest = events.find({pid: end}, {"_id": 0, last: 1}).sort(last, -1).limit(1)
+        known.update((end, int(key[last])) for key in highest)
+        return known, end
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
         self._connected()
-        # first, so that a missing event is known as deleted
-        deleted = self._deleted(ranges) if thorough else {}
-        responses = self._events.read(ranges, limits, thorough=thorough)
-        if not deleted:
-            return responses
-        return [
-            replace(response, deleted_to=deleted.get(wanted.persistence_id, 0))
-            for wanted, response in zip(ranges, responses, strict=False)
-        ]
+        return self._events.read(ranges, limits, thorough=thorough)
 
     def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         newest = [(key, -1) for key, _ in self._collection.time_index]
@@ -165,15 +171,6 @@ class MongodbStore:
             if self.indexed:
                 found = found.sort(newest)
             yield from chain.from_iterable(map(self._collection.tags, found.limit(row_limit)))
-
-    def _deleted(self, ranges: Sequence[EventRange]) -> Mapping[str, int]:
-        """Return the sequence number up to which the application has deleted each entity."""
-        if self._collection.layout != "actor-ts":
-            return {}
-        entities = [wanted.persistence_id for wanted in ranges]
-        with mongodb_errors("querying deleted events"):
-            found = self._connected()[self._collection.metadata].find({"_id": {"$in": entities}})
-            return {one["_id"]: int(one.get("deletedTo") or 0) for one in found}
 
     def interrupt(self) -> None:
         """Do nothing: every request has a time-out."""

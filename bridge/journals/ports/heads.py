@@ -1,11 +1,12 @@
 """The port to the published heads, which stores without an order need in order to be read."""
 
-from collections.abc import Mapping, Sequence
-from typing import Protocol
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Protocol, runtime_checkable
 
 from bridge.core.model.published_head import PublishedHead
+from bridge.core.watermark.requests import EventRange
 
-__all__ = ["HeadsView", "NoHeads"]
+__all__ = ["HeadsView", "ListsEntities", "NoHeads"]
 
 
 class HeadsView(Protocol):
@@ -22,6 +23,22 @@ class HeadsView(Protocol):
 
     def close(self) -> None:
         """Release resources; `recall` may be called again."""
+
+
+@runtime_checkable
+class ListsEntities(Protocol):
+    """The further health queries of a store without an order. Each scans all entities."""
+
+    def last_numbers(self) -> Iterator[tuple[str, int]]:
+        """Yield each entity with its highest sequence number; it may recur with a lower one."""
+
+    def unpublished_deletions(self, *, has_heads: bool, has_baseline: bool) -> Iterator[EventRange]:
+        """Yield the events that were deleted since `bridge init` and that no head covers.
+
+        Args:
+            has_heads: a relay has committed a cursor.
+            has_baseline: see `WatermarkPosition`.
+        """
 
 
 class NoHeads:

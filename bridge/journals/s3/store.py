@@ -22,6 +22,7 @@ from bridge.journals.s3.discovery import S3Discovery
 from bridge.journals.s3.event_reader import S3EventReader
 from bridge.journals.s3.session import S3Session
 from bridge.journals.shared.restores.witness import Witness
+from bridge.journals.watermark.store import DeletionReader
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3.keys import STATE
 from bridge.writer.s3.objects import LISTED_MAX, JournalObjects
@@ -40,6 +41,7 @@ class S3Store:
     """Reads one shard of the journal of `relay`, (app, journal)."""
 
     indexed = True
+    deletions: DeletionReader | None = None
 
     def __init__(self, relay: tuple[str, str], url: str, shard: int = 0) -> None:
         self.display_name = relay[1]

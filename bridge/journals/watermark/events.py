@@ -1,16 +1,20 @@
 """Convert a store's item to an event; one that cannot be converted is parked under its key."""
 
 from collections.abc import Callable
+from decimal import Decimal
 from typing import TypeVar
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import shortened
 
-__all__ = ["converted", "unreadable"]
+__all__ = ["converted", "deleted_number", "unreadable"]
 
 _Item = TypeVar("_Item")
 
 _MIN_INT64, _MAX_INT64 = -(2**63), 2**63 - 1
+
+_ALL_EVENTS = 2**53 - 1
+"""JavaScript's largest exact integer. An application that deletes up to it means "all events"."""
 
 
 def converted(
@@ -31,6 +35,13 @@ def unreadable(persistence_id: str, number: int, cause: str) -> UnreadableRow:
     row = JournalRow(persistence_id, number, None, (), 0, None, None, (), ())
     reason = f"it is not an event of the layout: {shortened(cause)}"
     return UnreadableRow.of(row, reason, tags_known=False)
+
+
+def deleted_number(recorded: object) -> int:
+    """Return the sequence number of a recorded deletion; 0 if it does not name an event."""
+    if isinstance(recorded, int | float | Decimal) and 0 < recorded < _ALL_EVENTS:
+        return int(recorded)
+    return 0
 
 
 def _require_types(row: JournalRow) -> None:

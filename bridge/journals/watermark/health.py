@@ -9,6 +9,7 @@ from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import Position
 from bridge.core.model.published_head import NOTHING_PUBLISHED
 from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.deletions import deleted_before_start
 from bridge.core.watermark.requests import EventRange, unpublished_up_to
 from bridge.errors import OperatorError
 from bridge.journals.ports.heads import HeadsView
@@ -56,6 +57,32 @@ class UnorderedHealth(JournalHealth):
         at_least = len(unpublished) >= limit
         return Lag(len(unpublished), at_least, min(times, default=None), max(times, default=None))
 
+    def last_numbers(self) -> Iterator[tuple[str, int]]:
+        return chain.from_iterable(_entity_pages(self._connect()))
+
+    def unpublished_deletions(self, *, has_heads: bool, has_baseline: bool) -> Iterator[EventRange]:
+        store = self._connect()
+        if store.deletions is None:
+            return
+        if has_heads:
+            self._heads.recall()
+        reported: set[str] = set()
+        for entities in _entity_pages(store):
+            heads = self._heads.of([pid for pid, _ in entities]) if has_heads else {}
+            behind = [
+                pid for pid, last in entities if last > heads.get(pid, NOTHING_PUBLISHED).last
+            ]
+            deletions = store.deletions.read(behind).by_entity if behind else {}
+            if deletions and has_heads:  # a running relay has probably published them meanwhile
+                self._heads.follow()
+                heads = self._heads.of(list(deletions))
+            for pid in sorted(deletions.keys() - reported):
+                head, deletion = heads.get(pid, NOTHING_PUBLISHED), deletions[pid]
+                excused_to = deleted_before_start(deletion, head, has_baseline=has_baseline)
+                if (first := max(head.last, excused_to) + 1) <= deletion.to:
+                    reported.add(pid)
+                    yield EventRange(pid, first, deletion.to)
+
     def blockers(self) -> Sequence[Blocker]:
         self._connect().now_ms()
         return []
@@ -79,18 +106,22 @@ class UnorderedHealth(JournalHealth):
 
     def _unpublished(self, store: UnorderedStore, *, published: bool) -> Iterator[JournalRow]:
         """Yield the existing events that are not published; holes do not count."""
-        after, begun = "", False
-        while after or not begun:
-            begun = True
-            listed = store.entities(after)
-            after = listed.next
-            heads = self._heads.of([pid for pid, _ in listed.entities]) if published else {}
+        for entities in _entity_pages(store):
+            heads = self._heads.of([pid for pid, _ in entities]) if published else {}
             wanted = [
-                one
-                for pid, last in listed.entities
-                for one in unpublished_up_to(pid, heads.get(pid, NOTHING_PUBLISHED), last)
+                unpublished
+                for pid, last in entities
+                for unpublished in unpublished_up_to(pid, heads.get(pid, NOTHING_PUBLISHED), last)
             ]
             yield from _all_events(store, wanted)
+
+
+def _entity_pages(store: UnorderedStore) -> Iterator[Sequence[tuple[str, int]]]:
+    listed = store.entities("")
+    yield listed.entities
+    while listed.next:
+        listed = store.entities(listed.next)
+        yield listed.entities
 
 
 def _all_events(store: UnorderedStore, wanted: list[EventRange]) -> Iterator[JournalRow]:

@@ -18,12 +18,14 @@ from bridge.core.relay.effects import Attached
 from bridge.core.watermark.pending_holes import PendingHoles
 from bridge.core.watermark.planner import WatermarkPlanner, WatermarkSettings
 from bridge.core.watermark.requests import (
+    DeletionsRead,
     EventRange,
     FeedLost,
     GetFeedEnd,
     GetStoreTime,
     GetTime,
     ListEntities,
+    ReadDeletions,
     ReadEvents,
     ReadFeed,
     ReadHeads,
@@ -92,6 +94,7 @@ class WatermarkJournal:
             self._pending_holes,
             indexed=self._store.indexed,
             fed=self._feed is not None,
+            records_deletions=self._store.deletions is not None,
         )
         return Attached(identity, WatermarkPosition() if cursor is None else cursor.position, ())
 
@@ -106,6 +109,8 @@ class WatermarkJournal:
         self._alarms.page(position, page, self._clock_ms(), indexed=self._store.indexed)
         self._alarms.full(watermark.full)
         watermark.full.clear()
+        self._alarms.deleted(watermark.lost)
+        watermark.lost.clear()
         return LivePage(**vars(page))
 
     def read_entity(
@@ -155,6 +160,9 @@ class WatermarkJournal:
                 return self._store.entities(after)
             case ReadEvents(ranges, thorough):
                 return self._store.read(ranges, self._limits, thorough=thorough)
+            case ReadDeletions(persistence_ids):
+                deletions = self._store.deletions
+                return DeletionsRead({}) if deletions is None else deletions.read(persistence_ids)
             case ReadHeads(persistence_ids, fresh):
                 if fresh:
                     self._heads.follow()
@@ -215,6 +223,11 @@ class Alarms:
         usual = FoundBy.FEED if before.feed else FoundBy.INDEX if indexed else FoundBy.SWEEP
         if page.rows and window.finds[0].by is not usual:
             self._warn("events_found_late", now_ms, **end.tally.by_name)
+
+    def deleted(self, lost: Iterable[EventRange]) -> None:
+        """Report the events that the application deleted before they were published."""
+        for pid, first, last in lost:
+            report_loss(_log.error, LossCause.COMPACTED, persistence_id=pid, first=first, last=last)
 
     def feed_lost(self, why: str) -> None:
         """Log that the change feed cannot be resumed."""

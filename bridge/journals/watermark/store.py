@@ -6,6 +6,7 @@ from typing import Protocol, runtime_checkable
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.paging import PageLimits
 from bridge.core.watermark.requests import (
+    DeletionsRead,
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -15,7 +16,14 @@ from bridge.core.watermark.requests import (
     IndexRead,
 )
 
-__all__ = ["ChangeFeed", "StoreWithFeed", "UnorderedStore"]
+__all__ = ["ChangeFeed", "DeletionReader", "StoreWithFeed", "UnorderedStore"]
+
+
+class DeletionReader(Protocol):
+    """Reads how far the application has deleted each entity's events."""
+
+    def read(self, persistence_ids: Sequence[str]) -> DeletionsRead:
+        """Return the deletions of these entities. Raises the store's errors."""
 
 
 class UnorderedStore(Protocol):
@@ -27,10 +35,12 @@ class UnorderedStore(Protocol):
     Attributes:
         display_name: the journal's name in messages.
         indexed: the store has a time index; known once it is connected.
+        deletions: None if the layout does not record deletions; known once it is connected.
     """
 
     display_name: str
     indexed: bool
+    deletions: DeletionReader | None
 
     def connect(self) -> None:
         """Reconnect, and refuse a store that is not set up for this ordering."""

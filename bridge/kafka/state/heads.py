@@ -9,7 +9,7 @@ from itertools import islice
 from pathlib import Path
 
 from bridge.core.model.published_head import PublishedHead
-from bridge.core.model.rows import persistence_id_bytes
+from bridge.core.model.rows import persistence_id_bytes, persistence_id_text
 from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError
@@ -100,6 +100,10 @@ class HeadsCache:
             found.update(self._connection.execute(query, some))
         return found
 
+    def all(self) -> Iterator[tuple[bytes, bytes]]:
+        """Yield every entity with its head."""
+        yield from self._connection.execute("SELECT entity, head FROM heads")
+
     def close(self) -> None:
         """Close the file."""
         self._connection.close()
@@ -138,7 +142,7 @@ def _connected(file: str) -> sqlite3.Connection:
 
 
 class KafkaHeads:
-    """Implements :class:`bridge.journals.watermark.store.HeadsView`.
+    """Implements :class:`bridge.journals.ports.heads.HeadsView`.
 
     The cache is rebuilt unless it matches the topic: the same topic id, offsets within the current
     range, and no log truncation since it was written.
@@ -229,6 +233,13 @@ class KafkaHeads:
             found = cache.get(list(keys))
         decoded = {head: decode_head(head) for head in set(found.values())}
         return {keys[key]: decoded[head] for key, head in found.items()}
+
+    def all(self) -> Iterator[tuple[str, PublishedHead]]:
+        """Yield every loaded head with its persistence id."""
+        cache, _ = self._loaded()
+        with _usable():
+            for key, head in cache.all():
+                yield persistence_id_text(key), decode_head(head)
 
     def close(self) -> None:
         self._end_tailing()

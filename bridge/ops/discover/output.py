@@ -12,7 +12,7 @@ from bridge.ops.discover.guessing import Guess, Guesses
 from bridge.ops.discover.proposal import Proposal, Settings
 from bridge.ops.text import printable
 
-__all__ = ["proposal_yaml", "url_without_secrets"]
+__all__ = ["proposal_yaml", "store_yaml", "url_without_secrets"]
 
 _SECRETS: Final = {
     "DB_PASSWORD": r"(://[^:/@]*:)[^/]+(?=@)|([?&]passw(?:or)?d=)[^&]*",
@@ -42,10 +42,7 @@ def proposal_yaml(
     settings: Settings, proposal: Proposal, report: Mapping[str, Sequence[str]], url: str | None
 ) -> str:
     """Return `bridge.yaml`; without `url`, the chart's values, which take it from a Secret."""
-    secret = f"{settings.app}-db"
-    source = {"url": url} if url else {"url_file": f"/etc/bridge/secrets/{secret}/url"}
     journal = _section(proposal.keys)
-    journal.insert(0, *next(iter(source.items())))
     if columns := _section(proposal.columns):
         journal["columns"] = columns
     if topics := _section(proposal.topics):
@@ -55,6 +52,28 @@ def proposal_yaml(
             journal.yaml_set_comment_before_after_key("topics", line, indent=4 if url else 6)
     if shape := {name: _section(parts) for name, parts in proposal.records.items() if parts}:
         journal["records"] = shape
+    return _yaml(settings, journal, report, url)
+
+
+def store_yaml(
+    settings: Settings,
+    keys: Mapping[str, str],
+    report: Mapping[str, Sequence[str]],
+    url: str | None,
+) -> str:
+    """Return what `proposal_yaml` does, for a store without an order."""
+    journal = CommentedMap({name: _scalar(value) for name, value in keys.items()})
+    return _yaml(settings, journal, report, url)
+
+
+def _yaml(
+    settings: Settings, journal: CommentedMap, report: Mapping[str, Sequence[str]], url: str | None
+) -> str:
+    secret = f"{settings.app}-db"
+    if url is None:
+        journal.insert(0, "url_file", f"/etc/bridge/secrets/{secret}/url")
+    else:
+        journal.insert(0, "url", url)
     document = CommentedMap(settings.document(journal) | {"app": _scalar(settings.app)})
     document.yaml_add_eol_comment(_OWN_APP, "app", column=0)
     if url is not None:

@@ -4,7 +4,9 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
+from urllib.parse import urlsplit
 
+from bridge.config.backends.known import backend_of, url_problem
 from bridge.errors import SetupError
 from bridge.ops.config_text import app_name, validated
 from bridge.ops.discover.adjustments import renamed_trace_headers
@@ -12,7 +14,7 @@ from bridge.ops.discover.database import DatabaseSurvey
 from bridge.ops.discover.differences import differences, zone_problems
 from bridge.ops.discover.guessing import Guess, likelihood, mappings
 from bridge.ops.discover.learning.take_over import Search, compare_with_poller
-from bridge.ops.discover.output import proposal_yaml, url_without_secrets
+from bridge.ops.discover.output import proposal_yaml, store_yaml, url_without_secrets
 from bridge.ops.discover.proposal import (
     JOURNAL,
     Proposal,
@@ -24,6 +26,7 @@ from bridge.ops.discover.proposal import (
     with_stand_in_payload,
 )
 from bridge.ops.discover.sample import sample_record
+from bridge.ops.discover.stores import propose_store
 from bridge.ops.discover.tables import TableFacts
 from bridge.ops.text import printable
 
@@ -32,6 +35,9 @@ __all__ = ["discover_config"]
 _SAMPLED_SHAPES: Final = 10
 _SAMPLED_MEMBERS: Final = 5
 """Of tables of one shape, so many are tried until one has rows."""
+
+_RUN_INIT: Final = "run `bridge init`"
+"""The hint of a finding that is normal at this point."""
 
 
 class DiscoveredConfig(NamedTuple):
@@ -58,6 +64,9 @@ def discover_config(
     Args:
         topics, watch_s: see `Search`.
     """
+    if not url_problem(url) and "watermark" in backend_of(url).orderings:
+        settings = Settings(url, app or app_name(urlsplit(url).path), bootstrap_servers)
+        return _discover_store(settings, table, helm=helm, environ=environ)
     survey = DatabaseSurvey(url)
     name = app or app_name(survey.name.rpartition("/")[2].removesuffix(".db"))
     settings = Settings(url, name, bootstrap_servers)
@@ -68,10 +77,7 @@ def discover_config(
     if guessed.table.stand_in_payload and not poller.proof:
         raise _no_payload(guessed.table, poller.account)
     proposal = poller.proposal
-    shown_url, variables = url_without_secrets(url, environ)
-    todo = [f"Set the environment variable {variable}." for variable in variables]
-    if helm:
-        todo = [f'kubectl create secret generic {name}-db --from-literal=url="$DATABASE_URL"']
+    shown_url, todo = _url_to_show(settings, environ, helm=helm)
     record, parked = sample_record(proposal)
     journal = proposal.config.journals[JOURNAL]
     advice = {
@@ -97,11 +103,46 @@ def discover_config(
     }
     no_record = "none: no row was read, so the guesses rest on names and types alone"
     report = advice | {"Sample record": record or ([] if proposal.table.rows else [no_record])}
-    notes = _summary(proposal)
+    yaml = proposal_yaml(settings, proposal, report, shown_url)
+    notes = _notes(_summary(proposal), advice)
+    return DiscoveredConfig(yaml, notes, _error(proposal, record, parked))
+
+
+def _discover_store(
+    settings: Settings, table: str | None, *, helm: bool, environ: Mapping[str, str]
+) -> DiscoveredConfig:
+    backend = backend_of(settings.url)
+    keys, findings = propose_store(settings, backend, table)
+    shown_url, todo = _url_to_show(settings, environ, helm=helm)
+    remarks = [found for found in findings if found.hint != _RUN_INIT]
+    advice = {
+        "Before `bridge init`": todo,
+        "Warnings": [f"{found.what} → {found.hint}" for found in remarks],
+    }
+    yaml = store_yaml(settings, keys, advice, shown_url)
+    return DiscoveredConfig(
+        yaml, _notes([f"{backend.title}: layout {keys['layout']}"], advice), None
+    )
+
+
+def _url_to_show(
+    settings: Settings, environ: Mapping[str, str], *, helm: bool
+) -> tuple[str | None, list[str]]:
+    """Return the value of ``url``, None for a Secret, and how the user provides its secrets."""
+    if helm:
+        create = (
+            f'kubectl create secret generic {settings.app}-db --from-literal=url="$DATABASE_URL"'
+        )
+        return None, [create]
+    url, variables = url_without_secrets(settings.url, environ)
+    return url, [f"Set the environment variable {variable}." for variable in variables]
+
+
+def _notes(summary: Sequence[str], advice: Mapping[str, Sequence[str]]) -> list[str]:
+    notes = list(summary)
     for title, items in advice.items():
         notes += [f"{title}:", *(f"  {item}" for item in items)] if items else []
-    yaml = proposal_yaml(settings, proposal, report, None if helm else shown_url)
-    return DiscoveredConfig(yaml, list(map(printable, notes)), _error(proposal, record, parked))
+    return list(map(printable, notes))
 
 
 def _guessed(

@@ -1,6 +1,9 @@
 """`reanchor --same-history`: keep the cursors' positions and adopt a new database identity.
 
 The cursors of a sealed journal move to the start of its new replication slot.
+
+For a store without an order this is the only kind of re-anchoring. Its published heads say exactly
+what the topics hold, so it may continue if it has every entity up to its head.
 """
 
 import time
@@ -14,6 +17,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import is_same_event
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.losses import LossCause
+from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import EncodedRowKey, persistence_id_text
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.parked_codec import ParkedLedger
@@ -27,6 +31,7 @@ from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import TopicRecord, journal_topics, read_records
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.fenced_commit import commit_fenced
+from bridge.ops.reanchor.heads_check import START_OVER, require_no_entity_behind
 from bridge.ops.reanchor.seal import seal_of
 from bridge.relay.factory import process_name
 from bridge.relay.shard.loss_notes import LossNotes
@@ -64,7 +69,7 @@ class SameHistoryReanchorer:
         if not found:
             raise OperatorError(
                 f"journal {journal} has no cursors to resume from",
-                _COMPARE,
+                _otherwise(self._context),
                 code="reanchor-refused",
             )
         self._cursors = [one.cursor for one in found]
@@ -77,7 +82,8 @@ class SameHistoryReanchorer:
         except OperatorError as e:
             if e.code not in _DIVERGED:
                 raise
-            raise OperatorError(e.what, _NOT_SEALED if seal else _COMPARE, code=e.code) from None
+            hint = _NOT_SEALED if seal else _otherwise(self._context)
+            raise OperatorError(e.what, hint, code=e.code) from None
 
     @property
     def summary(self) -> str:
@@ -127,15 +133,19 @@ class SameHistoryReanchorer:
         for topic in topics:
             if topic.name not in found or found[topic.name].topic_id != topic.topic_id:
                 what = f"topic {topic.name} was deleted or recreated, so it may lack events"
-                raise OperatorError(what, _COMPARE, code="topic-changed")
+                raise OperatorError(what, _otherwise(self._context), code="topic-changed")
+        has_heads = not self._context.journal.capabilities.has_commit_order
         with closing(self._open(0)) as journal:
             for cursor in self._cursors:
                 if cursor.resharding is not None:
                     raise unfinished(self._context.name, cursor.resharding)
                 adopted = self._adopted(cursor)
                 journal.attach(adopted)
-                # fails if the database predates the cursor
-                journal.read(adopted.position, settle=False)
+                if not has_heads:
+                    # fails if the database predates the cursor
+                    journal.read(adopted.position, settle=False)
+            if has_heads:
+                require_no_entity_behind(self._context)
             if self._sealed is None:  # a seal is written after the last event
                 require_last_records(self._context, journal)
 
@@ -143,10 +153,14 @@ class SameHistoryReanchorer:
         """Return the cursor for the present database. A new slot has removed the old witnesses."""
         if self._sealed and cursor.shard in self._sealed:
             return replace(cursor, identity=self._identity, position=self._sealed[cursor.shard])
+        if isinstance(cursor.position, WatermarkPosition):
+            # A dump need not have the witnesses, and the tokens mean nothing to another store.
+            position = replace(cursor.position, swept="", feed="")
+            return replace(cursor, identity=self._found_identity(cursor.shard), position=position)
         return _renamed(cursor, self._identity)
 
-    def _found_identity(self) -> JournalIdentity:
-        with closing(self._open(0, writes_checkpoint=False)) as journal:
+    def _found_identity(self, shard: int = 0) -> JournalIdentity:
+        with closing(self._open(shard, writes_checkpoint=False)) as journal:
             return journal.attach(None).identity
 
     def _fresh_identity(self, cursor: Cursor) -> JournalIdentity:
@@ -165,6 +179,11 @@ class SameHistoryReanchorer:
                 code="command-refused",
             )
         return moved
+
+
+def _otherwise(context: JournalContext) -> str:
+    """Return what to do if the history is not the same."""
+    return _COMPARE if context.journal.capabilities.has_commit_order else START_OVER
 
 
 def _renamed(cursor: Cursor, found: JournalIdentity) -> Cursor:
@@ -203,7 +222,7 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
         time_ms = rows[0].timestamp_ms if layout.timestamp else None
         facts = with_content(numbered_facts(rows[0]), rows[0], time_ms, layout.timezone)
         if is_same_event(facts, record_facts(record)) is not Answer.YES:
-            raise _diverged(context.name, record, "has a different event with that sequence number")
+            raise _diverged(context, record, "has a different event with that sequence number")
     if absent:
         _require_not_lost(context, absent)
 
@@ -219,7 +238,7 @@ def _require_not_lost(context: JournalContext, absent: dict[EncodedRowKey, Topic
     for (pid, number), record in absent.items():
         known = any(one == pid and first <= number <= last for one, first, last in purged)
         if number >= kept.get(pid, 0) and not known:
-            raise _diverged(context.name, record, "lacks it")
+            raise _diverged(context, record, "lacks it")
 
 
 def _is_lost(ledger: ParkedLedger, record: TopicRecord) -> bool:
@@ -228,11 +247,11 @@ def _is_lost(ledger: ParkedLedger, record: TopicRecord) -> bool:
     return ledger.has_lost(pid, record.sequence_nr or 0)
 
 
-def _diverged(name: str, record: TopicRecord, how: str) -> OperatorError:
+def _diverged(context: JournalContext, record: TopicRecord, how: str) -> OperatorError:
     event = f"{(record.key or b'').decode('utf-8', 'backslashreplace')!r}/{record.sequence_nr}"
     return OperatorError(
-        f"journal {name}: event {event} is among the last records of {record.topic}, and "
+        f"journal {context.name}: event {event} is among the last records of {record.topic}, and "
         f"the database {how}: it is not the same history",
-        _COMPARE,
+        _otherwise(context),
         code="reanchor-refused",
     )

@@ -51,6 +51,7 @@ def discovery_json(discovery: DiscoveryStatus) -> dict[str, Any]:
         "found_by": stats.by_name,
         "lateness": {"samples": samples, **quantiles} if samples else None,
         "given_up": stats.given_up,
+        "deleted_unpublished": stats.deleted,
         "marked_late": stats.marked_late,
         "clock_ahead": {"events": stats.ahead, "most_ms": stats.ahead_ms},
         "sweep_ms": stats.sweep_ms or None,
@@ -67,6 +68,8 @@ def discovery_lines(discovery: DiscoveryStatus) -> Iterator[tuple[str, str]]:
         quantiles = ", ".join(f"{name} {ms:,} ms" for name, ms in _quantiles(stats))
         yield "lateness", f"at most {quantiles} ({stats.lateness.samples:,} samples)"
     yield "expired", f"{stats.given_up:,} sequence numbers; {stats.marked_late:,} arrived later"
+    if stats.deleted:
+        yield "deleted", f"{stats.deleted:,} unpublished events: see deleted_unpublished in the log"
     if stats.ahead:
         ahead = f"up to {stats.ahead_ms:,} ms ahead of the store's clock"
         yield "clock skew", f"{stats.ahead:,} events were {ahead}: see clock_ahead in the log"

@@ -24,6 +24,11 @@ class FindingKind(Enum):
     REPEATED_KEY = ("repeated_key", True, "several rows have one id and sequence number")
     COMPACTED = ("compacted", False, "these rows were deleted since, or marked as sent")
     NOT_PUBLISHED_YET = ("not_published_yet", False, "committed after the relay's cursor")
+    DELETED_UNPUBLISHED = (
+        "deleted_unpublished",
+        False,
+        "deleted by the application, and not published so far",
+    )
     PARKED = ("parked", False, "waiting in the dead-letter topic; see `bridge dlq list`")
     DISCARDED = ("discarded", False, "discarded by an operator; see `bridge dlq list`")
     LATE = ("late", False, "marked bridge_late: known to break the order of their entity")
@@ -165,15 +170,15 @@ class Report:
             **({} if latest is None else {"given_up_at_ms": latest}),
         }
 
-    def add(self, kind: FindingKind, example: Example) -> None:
-        """Count a finding."""
+    def add(self, kind: FindingKind, example: Example, count: int = 1) -> None:
+        """Count a finding, which stands for `count` events."""
         if kind.is_difference and self._reported is not None:
             if (kind, example) in self._reported:
                 return
             if len(self._reported) >= _MAX_REPORTED:
                 self._reported.clear()  # a repeated report is better than unbounded memory
             self._reported.add((kind, example))
-        self._counts[kind] += 1
+        self._counts[kind] += count
         if len(self._examples[kind]) < EXAMPLES:
             self._examples[kind].append(example)
 

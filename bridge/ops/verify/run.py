@@ -48,6 +48,7 @@ from bridge.ops.verify.absences import Absences, EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets, open_at_capture
 from bridge.ops.verify.compaction import Compaction
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
+from bridge.ops.verify.deletions import add_unpublished_deletions
 from bridge.ops.verify.receipts import ReceiptWriter
 from bridge.ops.verify.report import Example, FindingKind, Report
 from bridge.ops.verify.selected_rows import selected_rows
@@ -122,6 +123,7 @@ def verify(
     receipts = ReceiptWriter(context, is_reanchored=is_reanchored) if write_receipts else None
     with receipts or nullcontext():
         compare(context, captured, selection, report, progress, receipts=receipts)
+    add_unpublished_deletions(context, selection, report)
     report.losses = known_losses(context, captured.parked)
     return report
 

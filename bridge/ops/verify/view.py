@@ -38,10 +38,16 @@ _ADVICE: Final = {
     "unknown_order": "neither a rising id nor times more than 5 s apart show whether these rows "
     "are older than their key's record. They are unless an event was lost or filtered out; "
     "`bridge cursors reanchor` then lets you decide with --if-unknown",
+    "deleted_unpublished": "they are lost unless a relay has read them already, or a change feed "
+    "still holds them. Let a relay catch up: it publishes them, or reports the loss",
 }
 """The hint printed for each kind of difference, and for a doubt that an operator can settle."""
 
-_MAY_BE_LOST: Final = (FindingKind.UNIDENTIFIED, FindingKind.UNKNOWN_ORDER)
+_MAY_BE_LOST: Final = (
+    FindingKind.UNIDENTIFIED,
+    FindingKind.UNKNOWN_ORDER,
+    FindingKind.DELETED_UNPUBLISHED,
+)
 
 
 def report_text(report: Report) -> str:

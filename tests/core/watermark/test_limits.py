@@ -23,7 +23,7 @@ def test_an_entity_waits_at_one_hole_too_many_until_another_is_filled() -> None:
 
 
 def test_an_application_may_delete_ahead_of_the_relay_any_number_of_times() -> None:
-    world = UnorderedWorld()
+    world = UnorderedWorld(records_deletions=True)
     for _ in range(MAX_HOLES + 1):
         [deleted] = world.claim("p", 1)
         world.deleted_to["p"] = deleted.key[1]

@@ -11,6 +11,8 @@ from bridge.core.model.rows import JournalRow, Page
 from bridge.core.watermark.pending_holes import PendingHoles
 from bridge.core.watermark.planner import WatermarkPlanner, WatermarkSettings
 from bridge.core.watermark.requests import (
+    Deletion,
+    DeletionsRead,
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -21,6 +23,7 @@ from bridge.core.watermark.requests import (
     GetTime,
     IndexRead,
     ListEntities,
+    ReadDeletions,
     ReadEvents,
     ReadFeed,
     ReadHeads,
@@ -70,11 +73,14 @@ class UnorderedWorld:
         feed_kept_from: the oldest resume token that is still valid.
         read_ms: the duration of the next read of events.
         list_ms, listing_ms: the duration of one listing of entities, and of all so far.
-        deleted_to: by entity, the sequence number up to which a deletion is recorded.
+        deleted_to: by entity, the sequence number up to which the application has deleted.
+        at_init: `deleted_to` at `bridge init`; None if that has noted nothing.
+        lost: the events that the relay has reported as deleted.
     """
 
     has_index: bool = True
     has_feed: bool = False
+    records_deletions: bool = False
     settings: WatermarkSettings = SETTINGS
     feed: list[Key | None] = field(default_factory=list)
     feed_kept_from: int = 0
@@ -82,6 +88,8 @@ class UnorderedWorld:
     list_ms: int = 0
     listing_ms: int = 0
     deleted_to: dict[str, int] = field(default_factory=dict)
+    at_init: dict[str, int] | None = None
+    lost: set[Key] = field(default_factory=set)
     now_ms: int = 1_000_000
     events: dict[Key, Event] = field(default_factory=dict)
     published: list[tuple[Key, bool]] = field(default_factory=list)
@@ -112,6 +120,16 @@ class UnorderedWorld:
         event.seen_at_ms, event.indexed = self.now_ms, indexed
         self.feed.append(event.key)
 
+    def compact(self, pid: str, keep: int = 0) -> None:
+        """Delete all but an entity's last events, as after a snapshot."""
+        last = max((nr for known, nr in self.events if known == pid), default=0)
+        if last - keep > self.deleted_to.get(pid, 0):
+            self.deleted_to[pid] = last - keep
+
+    def init(self) -> None:
+        """Note the deletions so far."""
+        self.at_init = dict(self.deleted_to)
+
     def trim_feed(self) -> None:
         """Invalidate all resume tokens."""
         self.feed.append(None)
@@ -131,6 +149,7 @@ class UnorderedWorld:
             self._pending_holes,
             indexed=self.has_index,
             fed=self.has_feed,
+            records_deletions=self.records_deletions,
         )
         self._read_to = self.position
 
@@ -145,17 +164,21 @@ class UnorderedWorld:
                 page: Page = end.value
                 assert isinstance(page.end, WatermarkPosition)
                 self._read_to = page.end
+                for pid, first, last in self._watermark.lost:
+                    self.lost |= {(pid, number) for number in range(first, last + 1)}
+                self._watermark.lost.clear()
                 return page
             answer = self._answer(request)
 
     def commit(self, page: Page, count: int | None = None) -> None:
         """Commit the first rows of a page, or all, each with its entity's head."""
         rows = page.rows if count is None else page.rows[:count]
+        self.heads |= page.heads
         for row in rows:
             key = (row.persistence_id, row.sequence_nr)
             self.published.append((key, key in page.late))
             self.heads[row.persistence_id] = PublishedHead.at(row.place)
-        if not rows and not page.checkpoint:
+        if not (rows or page.checkpoint or page.heads):
             return
         position = (
             page.end if len(rows) == len(page.rows) else page.window.after_row(rows[-1].place)
@@ -188,12 +211,26 @@ class UnorderedWorld:
                 self.thorough += thorough
                 self.now_ms, self.read_ms = self.now_ms + self.read_ms, 0
                 return self._read(ranges)
+            case ReadDeletions(persistence_ids):
+                return self._deletions(persistence_ids)
             case ReadIndex(after, until_ms, limit):
                 keys = sorted(
-                    (event.time_ms, *key) for key, event in self.events.items() if event.indexed
+                    (event.time_ms, *key) for key, event in self._kept().items() if event.indexed
                 )
                 found = [k for k in keys if k[0] <= until_ms and (after is None or k > after)]
                 return IndexRead(found[:limit], found[limit - 1] if len(found) > limit else None)
+
+    def _kept(self) -> dict[Key, Event]:
+        return {k: event for k, event in self.events.items() if k[1] > self.deleted_to.get(k[0], 0)}
+
+    def _deletions(self, persistence_ids: Sequence[str]) -> DeletionsRead:
+        return DeletionsRead(
+            {
+                pid: Deletion(to, None if self.at_init is None else self.at_init.get(pid, 0))
+                for pid, to in self.deleted_to.items()
+                if pid in persistence_ids
+            }
+        )
 
     def _ask_feed(self, request: GetFeedEnd | ReadFeed) -> object:
         if isinstance(request, GetFeedEnd):
@@ -220,10 +257,10 @@ class UnorderedWorld:
         for pid, first, last in ranges:
             rows = [
                 self._row(event.key)
-                for (known, number), event in sorted(self.events.items())
+                for (known, number), event in sorted(self._kept().items())
                 if known == pid and first <= number <= last and event.seen_at_ms is not None
             ]
-            answers.append(EventsRead(*cut_page(rows, _LIMITS), self.deleted_to.get(pid, 0)))
+            answers.append(EventsRead(*cut_page(rows, _LIMITS)))
             if sum(len(answer.rows) for answer in answers) >= _LIMITS.max_rows:
                 break
         return answers

@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 from cassandra.util import uuid_from_time
 
+from bridge.journals.cassandra.deletions import notes_key
 from bridge.journals.cassandra.installer import CassandraInstaller
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import CassandraTable
@@ -103,6 +104,19 @@ class CassandraSubject(UnorderedSubject):
             columns = "(app, journal, key, value) VALUES (%s, %s, %s, %s)"
             self.run("INSERT INTO {}.bridge_state " + columns, *row)
 
+    def init_again(self) -> None:
+        """Drop what `bridge init` has noted, without the slow change of the schema."""
+        self.run(
+            "DELETE FROM {}.bridge_state WHERE app = %s AND journal = %s", *notes_key((APP, NAME))
+        )
+        self.installer().install(None)
+
+    def compact(self, pid: str, last: int) -> None:
+        """Delete an entity's events up to a sequence number, as after a snapshot."""
+        for partition in range(last // _PARTITION_SIZE + 1):
+            where = "persistence_id = %s AND partition_nr = %s AND sequence_nr <= %s"
+            self.run(f"DELETE FROM {{}}.{self.events} WHERE {where}", pid, partition, last)
+
     def _raise_to(self, table: str, column: str, pid: str, number: int) -> None:
         """Use the number as the write timestamp, so that the highest one wins."""
         update = f"UPDATE {{}}.{table} USING TIMESTAMP %s SET {column} = %s"
@@ -167,6 +181,10 @@ class PekkoSubject(CassandraSubject):
     tag_order = False
     farthest_ms = 2**43  # a timeuuid begins in 1582
     bucket_ms = HOUR_MS
+
+    def compact(self, pid: str, last: int) -> None:
+        self._raise_to("metadata", "deleted_to", pid, last)
+        super().compact(pid, last)
 
     def write(self, row: Row) -> None:
         pid, nr, payload, tags, time_ms = row

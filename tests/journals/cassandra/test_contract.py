@@ -1,11 +1,18 @@
 """The journal suite on a real Cassandra."""
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
+from tests.contracts.journal_deleting import DeletedBeforeInitContract, RecordedDeletionsContract
 from tests.contracts.journal_unordered import UnorderedJournalContract
-from tests.journals.cassandra.subject import SUBJECTS, CassandraSubject
+from tests.journals.cassandra.subject import (
+    SUBJECTS,
+    ActorTsSubject,
+    CassandraSubject,
+    PekkoSubject,
+)
 from tests.services.cassandra import CassandraServer
 
 pytestmark = pytest.mark.timeout(400)  # a node may have to start first, on a busy machine
@@ -26,3 +33,18 @@ class TestCassandra(UnorderedJournalContract):
     @pytest.fixture
     def subject(self, first: CassandraSubject, cassandra: CassandraServer) -> CassandraSubject:
         return type(first)(cassandra, first.url, again=True)
+
+
+class TestDeletionsOfPekko(RecordedDeletionsContract):
+    @pytest.fixture
+    def subject(self, cassandra, cassandra_url, monkeypatch):
+        monkeypatch.setattr("bridge.journals.cassandra.store._LISTED", 3)
+        with closing(PekkoSubject(cassandra, cassandra_url)) as subject:
+            yield subject
+
+
+class TestDeletionsOfActorTs(DeletedBeforeInitContract):
+    @pytest.fixture
+    def subject(self, cassandra, cassandra_url):
+        with closing(ActorTsSubject(cassandra, cassandra_url)) as subject:
+            yield subject

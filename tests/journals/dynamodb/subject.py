@@ -12,7 +12,7 @@ from tests.contracts.journal_subject import APP, NAME
 from tests.journals.unordered import Row, UnorderedSubject
 from tests.services.dynamodb import DynamodbServer
 
-__all__ = ["SUBJECTS", "ActorTsSubject", "BridgeSubject", "DynamodbSubject"]
+__all__ = ["SUBJECTS", "ActorTsSubject", "BridgeSubject", "DynamodbSubject", "UninstalledSubject"]
 
 
 class DynamodbSubject(UnorderedSubject):
@@ -98,7 +98,7 @@ class ActorTsSubject(DynamodbSubject):
                 {"AttributeName": "seq", "KeyType": "RANGE"},
             ],
         )
-        super().create()
+        self.init_again()
 
     def write(self, row: Row) -> None:
         pid, nr, payload, tags, timestamp_ms = row
@@ -116,6 +116,22 @@ class ActorTsSubject(DynamodbSubject):
         for number in range(1, last + 1):
             self.client.delete_item(TableName=self.table.name, Key=self.table.key_of(pid, number))
         self.put({**self.table.key_of(pid, 0), "deletedTo": {"N": str(last)}})
+
+    def init_again(self) -> None:
+        self.installer().install(None)
+
+
+class UninstalledSubject(ActorTsSubject):
+    """The same before `bridge init`. moto cannot disable a stream and go on."""
+
+    def __init__(self, server: DynamodbServer, *, enables_stream: bool) -> None:
+        self._enables_stream = False
+        super().__init__(server)
+        self._enables_stream = enables_stream
+
+    def init_again(self) -> None:
+        if self._enables_stream:
+            super().init_again()
 
 
 SUBJECTS: Mapping[str, type[DynamodbSubject]] = {

@@ -4,9 +4,10 @@ import pytest
 
 from bridge.errors import OperatorError
 from bridge.journals.dynamodb.stream_index import StreamFeed
+from tests.contracts.journal_deleting import RecordedDeletionsContract
 from tests.contracts.journal_subject import JournalSubject, Reading
 from tests.contracts.journal_unordered import UnorderedJournalContract
-from tests.journals.dynamodb.subject import ActorTsSubject, BridgeSubject
+from tests.journals.dynamodb.subject import ActorTsSubject, BridgeSubject, UninstalledSubject
 from tests.services.dynamodb import DynamodbServer
 
 _OF_WHOLE_PAGES = {
@@ -62,3 +63,26 @@ class TestActorTs(DynamodbContract):
     @pytest.fixture
     def subject(self, dynamodb: DynamodbServer) -> ActorTsSubject:
         return ActorTsSubject(dynamodb)
+
+
+class TestDeletions(RecordedDeletionsContract):
+    has_feed = True
+
+    @pytest.fixture
+    def subject(self, dynamodb, monkeypatch):
+        # moto's stream has no delay and no empty pages.
+        monkeypatch.setattr("bridge.journals.dynamodb.stream_shards._EMPTY_POLLS", 2)
+        monkeypatch.setattr("bridge.journals.dynamodb.stream_shards._FRESH_MS", 1_500)
+        subject = UninstalledSubject(dynamodb, enables_stream=True)
+        yield subject
+        subject.close()
+
+
+class TestDeletionsWithoutAStream(RecordedDeletionsContract):
+    is_initialised = False  # `bridge init` would enable the stream
+
+    @pytest.fixture
+    def subject(self, dynamodb):
+        subject = UninstalledSubject(dynamodb, enables_stream=False)
+        yield subject
+        subject.close()

@@ -254,15 +254,15 @@ def test_empty_pages_do_not_show_that_older_events_are_read(follow: Follow) -> N
     feed = follow(streams)
     for _ in range(99):
         feed.read(None, _BOUND, 10)
-        assert not feed.has_read(NOW_MS - 90_000)
+        assert feed.delivered_ms() < NOW_MS - 90_000
     feed.read(None, _BOUND, 10)
-    assert feed.has_read(NOW_MS - 90_000)
-    assert not feed.has_read(NOW_MS - 30_000)
+    assert feed.delivered_ms() >= NOW_MS - 90_000
+    assert feed.delivered_ms() < NOW_MS - 30_000
 
 
 def test_an_idle_shard_counts_as_read_up_to_the_first_of_many_empty_pages(follow: Follow) -> None:
     feed = follow(Streams(one=Shard(None)))
     for _ in range(100):
         feed.read(None, _BOUND, 10)
-    assert feed.has_read(NOW_MS - 10_000)
-    assert not feed.has_read(NOW_MS + 10_000)
+    assert feed.delivered_ms() >= NOW_MS - 10_000
+    assert feed.delivered_ms() < NOW_MS + 10_000

@@ -128,7 +128,7 @@ def test_compacted_events_after_empty_pages_are_published(
     dynamodb: DynamodbServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The stream returns nothing until the relay has seen the deletion, and has passed its time."""
-    has_read, asked = StreamShards.has_read, []
+    delivered_ms, asked = StreamShards.delivered_ms, []
     follow = StreamShards.__init__
 
     def following(shards: StreamShards, client: Any, *rest: Any) -> None:
@@ -141,12 +141,12 @@ def test_compacted_events_after_empty_pages_are_published(
         client.get_records = after_empty_pages
         follow(shards, client, *rest)
 
-    def asking(shards: StreamShards, written_ms: int) -> bool:
-        asked.append(written_ms)
-        return has_read(shards, written_ms)
+    def asking(shards: StreamShards) -> int:
+        asked.append(delivered_ms(shards))
+        return asked[-1]
 
     monkeypatch.setattr(StreamShards, "__init__", following)
-    monkeypatch.setattr(StreamShards, "has_read", asking)
+    monkeypatch.setattr(StreamShards, "delivered_ms", asking)
     with closing(ActorTsSubject(dynamodb)) as journal:
         events = [("kept", n) for n in (1, 2, 3, 4)]
         journal.commit(*events, timestamp_ms=int(time.time() * 1_000) - 2_000)
@@ -162,9 +162,12 @@ def test_compacted_events_after_empty_pages_are_published(
 def test_a_sweep_lists_deleted_events_that_the_stream_has(dynamodb: DynamodbServer) -> None:
     with closing(ActorTsSubject(dynamodb)) as journal:
         journal.commit(("wiped", 1), ("wiped", 2))
-        journal.compact("wiped", 2)
+        journal.compact("wiped", 1)
+        journal.client.delete_item(
+            TableName=journal.table.name, Key=journal.table.key_of("wiped", 2)
+        )
         store = _connected(journal)
-        assert _sweep(store) == {"wiped": 0}
+        assert _sweep(store) == {"wiped": 1}
         after_them = (store.now_ms() + 5_000, "", 0)
         assert not store.index(after_them, after_them[0], 10).keys
         assert _sweep(store) == {"wiped": 2}

@@ -33,7 +33,7 @@ class MongodbSubject(UnorderedSubject):
         self.installer().install(None)
 
     def installer(self) -> MongodbInstaller:
-        return MongodbInstaller((APP, NAME), self.url, self.collection)
+        return MongodbInstaller((APP, NAME), self.url, self.collection, self.ordering)
 
     def make_store(self) -> MongodbStore:
         return MongodbStore((APP, NAME), self.url, self.collection, ordering=self.ordering)
@@ -83,6 +83,16 @@ class ActorTsSubject(MongodbSubject):
         self.database[self.events].create_index(entity, unique=True)
         self.database[self.events].create_index([("tags", 1), ("timestamp", 1)])
         super().create()
+
+    def compact(self, pid: str, last: int) -> None:
+        """Delete an entity's events up to a sequence number, as after a snapshot."""
+        self.database[self.events].delete_many({"persistenceId": pid, "sequenceNr": {"$lte": last}})
+        raised = {"$max": {"deletedTo": float(last)}}
+        self.database["events_meta"].update_one({"_id": pid}, raised, upsert=True)
+
+    def init_again(self) -> None:
+        self.installer().uninstall(None, drop_events=False)
+        self.installer().install(None)
 
     def document(self, row: Row) -> dict[str, Any]:
         pid, nr, payload, tags, timestamp_ms = row

@@ -5,8 +5,9 @@ from collections.abc import Iterator
 import pytest
 
 from bridge.errors import SetupError
+from tests.contracts.journal_deleting import RecordedDeletionsContract
 from tests.contracts.journal_unordered import ChangeFeedJournalContract, UnorderedJournalContract
-from tests.journals.mongodb.subject import SUBJECTS, MongodbSubject
+from tests.journals.mongodb.subject import SUBJECTS, ActorTsSubject, MongodbSubject
 from tests.services.mongodb import MongodbServer, local_mongodb
 
 pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
@@ -38,3 +39,20 @@ class TestWithoutChangeStreams(UnorderedJournalContract):
         subject.ordering = "change_stream"
         with pytest.raises(SetupError, match="no change streams"):
             subject.journal().attach(None)
+
+
+class TestDeletionsWithChangeStreams(RecordedDeletionsContract):
+    has_feed = True
+
+    @pytest.fixture
+    def subject(self, journal):
+        return journal
+
+
+class TestDeletionsWithoutChangeStreams(RecordedDeletionsContract):
+    @pytest.fixture
+    def subject(self, standalone_mongodb):
+        with standalone_mongodb.scratch_url() as url:
+            subject = ActorTsSubject(standalone_mongodb, url)
+            yield subject
+            subject.close()

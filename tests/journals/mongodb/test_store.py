@@ -68,8 +68,28 @@ def test_deletions_in_another_journal_are_ignored(journal: ActorTsSubject) -> No
     journal.collection = replace(journal.collection, metadata_name="own")
     store = journal.close_later(journal.make_store())
     store.connect()
-    [found] = store.read([EventRange("p", 1, 4)], _LIMITS, thorough=True)
-    assert found.deleted_to == 1
+    assert store.deletions.read(["p"]).by_entity["p"].to == 1
+
+
+def test_a_sweep_lists_deleted_entities_however_it_is_split(journal, monkeypatch):
+    monkeypatch.setattr("bridge.journals.mongodb.store._LISTED", 2)
+    journal.commit(("b", 3), ("e", 1), ("e", 2), ("f", 1))
+    for pid in "abcdgh":
+        journal.compact(pid, 2)
+    meaningless = [{"_id": "all", "deletedTo": 2.0**53}, {"_id": 7, "deletedTo": 1}, {"_id": "no"}]
+    journal.database["events_meta"].insert_many(meaningless)
+    listed = sorted(journal.health().last_numbers())
+    assert dict(listed) == {"a": 2, "b": 3, "c": 2, "d": 2, "e": 2, "f": 1, "g": 2, "h": 2}
+
+
+def test_a_second_init_hides_no_loss_and_uninstall_removes_the_notes(journal, store):
+    journal.compact("p", 2)
+    journal.init_again()
+    journal.compact("p", 5)
+    journal.installer().install(None)
+    assert store.deletions.read(["p"]).by_entity == {"p": (5, 2)}
+    journal.installer().uninstall(None, drop_events=False)
+    assert "bridge_state" not in journal.database.list_collection_names()
 
 
 def test_a_sweep_covers_every_entity_however_it_is_split(

@@ -5,6 +5,12 @@
 SELECT persistence_id, max_sequence_nr, token(persistence_id) FROM {keyspace}.{metadata}
 WHERE token(persistence_id) > ? LIMIT ?
 
+-- name: metadata
+SELECT persistence_id, max_sequence_nr, updated_at FROM {keyspace}.{metadata}
+
+-- name: first
+SELECT sequence_nr FROM {keyspace}.{table} WHERE persistence_id = ? AND partition_nr = ? LIMIT 1
+
 -- name: events
 SELECT persistence_id, sequence_nr, payload, tags, timestamp FROM {keyspace}.{table}
 WHERE persistence_id = :persistence_id AND partition_nr = :partition_nr

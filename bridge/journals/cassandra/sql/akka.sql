@@ -10,7 +10,14 @@ SELECT sequence_nr FROM {keyspace}.{table} WHERE persistence_id = ? AND partitio
 ORDER BY sequence_nr DESC LIMIT 1
 
 -- name: deleted
-SELECT deleted_to FROM {keyspace}.{metadata} WHERE persistence_id = ?
+SELECT persistence_id, deleted_to FROM {keyspace}.{metadata} WHERE persistence_id IN ?
+
+-- name: deleted_entities
+SELECT persistence_id, deleted_to, token(persistence_id) FROM {keyspace}.{metadata}
+WHERE token(persistence_id) > ? AND token(persistence_id) <= ? LIMIT ?
+
+-- name: metadata
+SELECT persistence_id, deleted_to FROM {keyspace}.{metadata}
 
 -- name: events
 SELECT persistence_id, sequence_nr, event, tags, toUnixTimestamp(timestamp), ser_manifest, ser_id,

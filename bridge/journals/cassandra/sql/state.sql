@@ -11,6 +11,9 @@ DROP TABLE IF EXISTS {keyspace}.bridge_state
 -- name: read
 SELECT key, value FROM {keyspace}.bridge_state WHERE app = ? AND journal = ?
 
+-- name: read_keys
+SELECT key, value FROM {keyspace}.bridge_state WHERE app = ? AND journal = ? AND key IN ?
+
 -- name: write
 INSERT INTO {keyspace}.bridge_state (app, journal, key, value) VALUES (?, ?, ?, ?)
 

@@ -1,0 +1,25 @@
+"""The step of `bridge init` that all stores without an order share."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from bridge.errors import BridgeError
+from bridge.journals.ports.findings import warning
+from bridge.journals.shared.messages import warn_of_risks
+
+__all__ = ["noting_deletions"]
+
+
+@contextmanager
+def noting_deletions() -> Iterator[None]:
+    """Tolerate a user that may change the schema, but may not read or write data."""
+    try:
+        yield
+    except BridgeError as e:
+        if e.code != "database-privilege":
+            raise
+        what = (
+            f"the deletions so far were not noted ({e.what}), so events that are deleted before a "
+            "relay's first sweep are not reported as lost"
+        )
+        warn_of_risks([warning(what, "run `bridge init` again as the relay's user")])

@@ -1,0 +1,58 @@
+"""Check that a store without an order has every entity up to its published head."""
+
+from contextlib import closing
+
+from bridge.core.model.rows import persistence_id_bytes
+from bridge.errors import OperatorError, shortened
+from bridge.journals.ports.heads import ListsEntities
+from bridge.kafka.factory import published_heads
+from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.context import JournalContext
+
+__all__ = ["START_OVER", "require_no_entity_behind"]
+
+START_OVER = (
+    "if the store was loaded only in part, load the rest and run this again. Otherwise delete the "
+    "journal's topics, including the internal ones, and start a relay, which publishes it again"
+)
+"""The hint for a store that does not continue its topics: its events cannot be compared."""
+
+
+class _LastNumbers(TempDatabase):
+    """The highest sequence number of each entity in the store."""
+
+    def __init__(self, store: ListsEntities) -> None:
+        super().__init__("CREATE TABLE last (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq));")
+        numbers = ((persistence_id_bytes(pid), last) for pid, last in store.last_numbers())
+        self._insert("INSERT OR IGNORE INTO last VALUES (?, ?)", numbers)
+
+    def of(self, persistence_id: str) -> int:
+        """Return an entity's number; 0 if the store does not have the entity."""
+        key = (persistence_id_bytes(persistence_id),)
+        [(last,)] = self._rows("SELECT max(seq) FROM last WHERE pid = ?", key)
+        return last or 0
+
+
+def require_no_entity_behind(context: JournalContext) -> None:
+    """Raise `OperatorError` if the store lacks the last published event of an entity.
+
+    The application would use that sequence number again, and the relay would drop the new event as
+    a duplicate. An event that is recorded as deleted counts as present.
+    """
+    heads = published_heads(context.config, context.name, context.topics)
+    with closing(context.open_health()) as health, closing(heads):
+        if not isinstance(health, ListsEntities):
+            raise TypeError(f"journal {context.name} has no published heads")
+        heads.recall()
+        with _LastNumbers(health) as stored:
+            behind = ((pid, head.last) for pid, head in heads.all() if stored.of(pid) < head.last)
+            if (first := next(behind, None)) is None:
+                return
+            count, (pid, published) = 1 + sum(1 for _ in behind), first
+            raise OperatorError(
+                f"journal {context.name}: {count:,} entities are behind their published heads, "
+                f"such as {shortened(repr(pid))}, which ends at {stored.of(pid)} and is published "
+                f"up to {published}: it is not the same history",
+                START_OVER,
+                code="reanchor-refused",
+            )

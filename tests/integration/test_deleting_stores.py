@@ -1,0 +1,172 @@
+"""The commands on a non-SQL store that deletes after snapshots, or is dumped and loaded."""
+
+import pytest
+from ruamel.yaml import YAML
+
+from tests.hostile.consumer import TopicReader
+from tests.hostile.relays import Bridge, write_config
+from tests.journals.dynamodb.subject import ActorTsSubject as DynamodbJournal
+from tests.journals.dynamodb.subject import UninstalledSubject
+from tests.journals.mongodb.subject import ActorTsSubject
+
+pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
+
+
+class _Shop:
+    def __init__(self, journal, kafka, app, folder, shards=1, **keys):
+        self.journal, self.app, self.servers = journal, app, kafka.bootstrap_servers
+        path = folder / "bridge.yaml"
+        watermark = {"eventual_consistency_delay_ms": 100}
+        section = {"url": journal.url, "layout": "actor-ts", "watermark": watermark, **keys}
+        more = {"relay": {"shards": shards}}
+        write_config(
+            path, app=app, bootstrap_servers=self.servers, journal=section, partitions=2, more=more
+        )
+        self.bridge = Bridge(path, folder / "relay.log")
+
+    def write(self, pid, first, last):
+        self.journal.commit(*((pid, number) for number in range(first, last + 1)))
+
+    def drain(self):
+        ended = self.bridge.end_of_run("relay", "--until-caught-up", timeout_s=120)
+        assert ended.code == 0, ended
+        return ended.err
+
+    def status(self):
+        return self.bridge.end_of_call("status", "--json").json["journals"][0]
+
+    def published(self):
+        records = TopicReader(self.servers, f"{self.app}.").read()
+        return sorted((r.key.decode(), int(dict(r.headers)["ce_sequence"])) for r in records)
+
+
+@pytest.fixture
+def journal(mongodb, mongodb_url):
+    subject = ActorTsSubject(mongodb, mongodb_url)
+    yield subject
+    subject.close()
+
+
+def _dump_and_load(database, *left_out):
+    for name in database.list_collection_names():
+        documents = list(database[name].find())
+        indexes = database[name].index_information()
+        database[name].drop()
+        if name not in left_out:
+            database[name].insert_many(documents)
+            for index, facts in indexes.items():
+                database[name].create_index(facts["key"], name=index)
+
+
+def test_only_what_is_deleted_unread_since_init_is_a_loss(journal, kafka, app, tmp_path):
+    shop = _Shop(journal, kafka, app, tmp_path, ordering="watermark")
+    shop.write("old", 1, 4)
+    journal.compact("old", 3)
+    shop.bridge.call("init")
+    assert '"level": "error"' not in shop.drain()
+    assert shop.bridge.verify()["coverage"]["complete"]
+
+    shop.write("old", 5, 6)
+    shop.write("new", 1, 3)
+    journal.compact("old", 6)
+    journal.compact("new", 2)
+    unread = shop.bridge.end_of_call("verify")
+    assert "4 deleted unpublished" in unread.out
+    assert "agree" not in unread.out
+    assert shop.drain().count('"event": "deleted_unpublished"') == 2
+    assert shop.published() == [("new", 3), ("old", 4)]
+    assert "deleted_unpublished" in shop.bridge.verify()["coverage"]["given_up"]
+    assert shop.status()["discovery"]["deleted_unpublished"] == 4
+
+    shop.bridge.call("acknowledge", "--journal", "orders", "deleted_unpublished")
+    assert '"level": "error"' not in shop.drain()
+    assert "given_up" not in shop.bridge.verify()["coverage"]
+
+
+def test_check_and_discover_name_the_remedy_if_no_feed_keeps_deleted_events(
+    journal, kafka, app, tmp_path
+):
+    shop = _Shop(journal, kafka, app, tmp_path, ordering="watermark")
+    shop.write("p", 1, 2)
+    assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
+    journal.compact("p", 1)
+    assert "replica set" in shop.bridge.end_of_call("check", "--connect").out
+    shop = _Shop(journal, kafka, app, tmp_path)
+    assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
+    found = shop.bridge.end_of_call("discover", journal.url, "--bootstrap-servers", shop.servers)
+    assert (found.code, "outruns" in found.err) == (0, False)
+
+
+def test_discover_proposes_a_frameworks_store_and_warns_of_its_deletions(
+    dynamodb, kafka, app, tmp_path
+):
+    journal = UninstalledSubject(dynamodb, enables_stream=False)
+    shop = _Shop(journal, kafka, app, tmp_path)
+    shop.write("p", 1, 2)
+    journal.compact("p", 1)
+    arguments = (journal.url, "--bootstrap-servers", shop.servers, "--app", app)
+    found = shop.bridge.end_of_call("discover", *arguments)
+    assert "frequent deletion outruns the relay" in found.err
+    assert YAML(typ="safe").load(found.out)["journals"]["outbox"]["layout"] == "actor-ts"
+    shop.bridge.config.write_text(found.out)
+    shop.bridge.call("init")
+    assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
+
+
+@pytest.mark.parametrize(("shards", "left_out"), [(1, ()), (2, ("bridge_state",))])
+def test_a_store_that_was_dumped_and_loaded_goes_on(
+    journal, kafka, app, tmp_path, shards, left_out
+):
+    shop = _Shop(journal, kafka, app, tmp_path, shards)
+    shop.bridge.call("init")
+    for pid in "abc":
+        shop.write(pid, 1, 2)
+    shop.drain()
+    journal.compact("a", 2)
+    shop.write("b", 3, 3)
+    _dump_and_load(journal.database, *left_out)
+    shop.write("a", 3, 3)
+    refused = shop.bridge.end_of_run("relay", "--until-caught-up")
+    assert "run `bridge init`, then run `bridge cursors reanchor`" in refused.err
+    shop.bridge.call("init")
+    shop.bridge.call("cursors", "reanchor", "--yes", *["--same-history"][: shards - 1])
+    assert '"level": "error"' not in shop.drain()
+    expected = [
+        (pid, nr) for pid, last in (("a", 3), ("b", 3), ("c", 2)) for nr in range(1, last + 1)
+    ]
+    assert shop.published() == expected
+
+
+@pytest.mark.parametrize("fault", ["last event", "entity", "other event"])
+def test_a_store_that_does_not_continue_its_topics_is_refused(journal, kafka, app, tmp_path, fault):
+    shop = _Shop(journal, kafka, app, tmp_path)
+    shop.bridge.call("init")
+    for pid in "ab":
+        shop.write(pid, 1, 2)
+    shop.drain()
+    _dump_and_load(journal.database)
+    first_lost = 1 if fault == "entity" else 2
+    journal.database["events"].delete_many(
+        {"persistenceId": "b", "sequenceNr": {"$gte": first_lost}}
+    )
+    if fault == "other event":
+        journal.write(("b", 2, b'{"other": 1}', ("a",), 2_000))
+    refused = shop.bridge.end_of_call("cursors", "reanchor", "--same-history", "--yes")
+    assert "it is not the same history" in refused.err
+    assert "'b'" in refused.err
+    assert "delete the journal's topics" in refused.err
+    assert shop.bridge.end_of_run("relay", "--until-caught-up").code == refused.code != 0
+
+
+def test_a_restored_table_of_dynamodb_goes_on(dynamodb, kafka, app, tmp_path):
+    journal = DynamodbJournal(dynamodb)
+    shop = _Shop(journal, kafka, app, tmp_path)
+    shop.write("p", 1, 2)
+    shop.drain()
+    journal.save_copy()
+    journal.restore_copy()
+    shop.write("p", 3, 3)
+    assert shop.bridge.end_of_run("relay", "--until-caught-up").code != 0
+    shop.bridge.call("cursors", "reanchor", "--same-history", "--yes")
+    shop.drain()
+    assert shop.published() == [("p", 1), ("p", 2), ("p", 3)]
