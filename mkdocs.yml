@@ -82,6 +82,7 @@ nav:
       - sources/dynamodb.md
       - sources/mongodb.md
       - sources/s3.md
+      - sources/deleted-events.md
       - sources/managed.md
       - sources/connections.md
       - sources/migrations.md

@@ -121,6 +121,7 @@ class Oracle:
         self._cursors: dict[int, Cursor] = {}
         self._published_heads: dict[str, PublishedHead] = {}
         self._deleted_before_init = 0
+        self._reported: set[tuple[str, int]] = set()
         self._unmarked: list[JournalIdentity] = []
         self._log_ends: dict[int, int] = {}
         self._lost_witnesses: set[str] = set()
@@ -189,6 +190,10 @@ class Oracle:
         """The application has deleted an entity's events up to a sequence number."""
         for row in self.rows.values():
             row.deleted |= row.durable and row.key[0] == persistence_id and row.key[1] <= up_to
+
+    def report_lost(self, persistence_id: str, first: int, last: int) -> None:
+        """A relay reports these events as deleted, or their numbers as expired."""
+        self._reported |= {(persistence_id, number) for number in range(first, last + 1)}
 
     def delete_before_init(self, persistence_id: str, up_to: int) -> None:
         """The same before `bridge init`, so that the events are expected nowhere."""
@@ -321,12 +326,12 @@ class Oracle:
             )
 
     def _excuse_deleted(self) -> None:
-        """Expect no deleted event that its head has passed, unless its marker is missing."""
+        """Expect no deleted event that a relay has reported, once its head has passed it."""
         for row in map(self.rows.__getitem__, list(self.pending)):
             pid, number = row.key
             is_passed = number <= self._published_heads.get(pid, NOTHING_PUBLISHED).last
-            is_owed = any((topic, row.number) in self._owed for topic in row.topics)
-            if row.deleted and is_passed and not (is_owed or self._is_parked(pid, number)):
+            is_reported = row.key in self._reported
+            if row.deleted and is_passed and is_reported and not self._is_parked(pid, number):
                 row.topics = frozenset(row.published)
                 del self.pending[row.number]
                 self._counts["deleted_unpublished"] += 1

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from dataclasses import dataclass
+from unittest.mock import patch
 
 from bridge.errors import OperatorError
 from tests.simulation.cluster import CountingDatabase, SimBroker, SimDatabase
@@ -133,6 +134,10 @@ class World:
             self._expect_everything()
         if self.oracle.needs_operator:  # also by a commit that was under way during a failover
             self._expect_refusal()
+
+    def note_report(self, _log, _cause, *, persistence_id, first, last):
+        """Pass a relay's report of missing events on to the oracle."""
+        self.oracle.report_lost(persistence_id, first, last)
 
     def close(self) -> None:
         """End all fibers that are left."""
@@ -272,7 +277,8 @@ def run_plan(plan: Plan) -> Result:
     world = World(plan)
     failure = None
     try:
-        world.run()
+        with patch("bridge.journals.watermark.journal.report_loss", world.note_report):
+            world.run()
     except BaseException as e:  # whatever it is, the seed has found it
         if isinstance(e, KeyboardInterrupt):
             raise

@@ -2,8 +2,6 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from pymongo import ReplaceOne
-
 from bridge.core.watermark.requests import Deletion, DeletionsRead
 from bridge.journals.mongodb.client import Document, Documents, MongodbDatabase, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
@@ -62,6 +60,7 @@ class MongodbDeletions:
         """Copy the deletions, unless an earlier `bridge init` has done so."""
         if self._state.find_one({"_id": self._prefix}) is not None:
             return
+        self.forget()  # what an interrupted attempt has left
         after: str | None = ""
         while after is not None:
             deleted, after = self.listed(after, None, _NOTED_AT_ONCE)
@@ -75,12 +74,9 @@ class MongodbDeletions:
         self._state.delete_many({"_id": {"$gt": self._prefix, "$lt": f"{self._prefix[:-1]}0"}})
 
     def _note(self, deleted: dict[str, int]) -> None:
-        notes = [
-            ReplaceOne({"_id": self._prefix + pid}, {"deletedTo": to}, upsert=True)
-            for pid, to in deleted.items()
-        ]
+        notes = [{"_id": self._prefix + pid, "deletedTo": to} for pid, to in deleted.items()]
         if notes:
-            self._state.bulk_write(notes, ordered=False)
+            self._state.insert_many(notes, ordered=False)
 
     @property
     def _recorded(self) -> Documents:
