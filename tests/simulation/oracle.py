@@ -326,13 +326,18 @@ class Oracle:
             )
 
     def _excuse_deleted(self) -> None:
-        """Expect no deleted event that a relay has reported, once its head has passed it."""
+        """Expect no deleted event that a relay has reported, once its head has passed it.
+
+        If its number had expired before it was written, a feed may still deliver it as late.
+        """
         for row in map(self.rows.__getitem__, list(self.pending)):
             pid, number = row.key
-            is_passed = number <= self._published_heads.get(pid, NOTHING_PUBLISHED).last
+            head = self._published_heads.get(pid, NOTHING_PUBLISHED)
+            is_passed = number <= head.last
             is_reported = row.key in self._reported
             if row.deleted and is_passed and is_reported and not self._is_parked(pid, number):
-                row.topics = frozenset(row.published)
+                if head.took(number):
+                    row.topics = frozenset(row.published)
                 del self.pending[row.number]
                 self._counts["deleted_unpublished"] += 1
 

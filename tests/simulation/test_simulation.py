@@ -30,7 +30,19 @@ def _plain(seed: int) -> Plan:
 _HIDDEN_CURSOR = _alone(2865).on_one_primary()
 _HIDDEN_RESTORE = "restore_behind_a_deposed_leader"
 
+
+def _deleting(seed: int, ordering: str) -> Plan:
+    plan = Plan.of_seed(seed)
+    return replace(plan, ordering=ordering, faults=plan.faults | {"snapshots"})
+
+
 _ONCE_FAILED = {
+    "a deposed leader's heads made the events before a parked one look out of order": pytest.param(
+        _deleting(2058, "watermark"), {"stale_leader", "poison"}, marks=pytest.mark.slow
+    ),
+    "a feed delivered a deleted event whose number had expired": pytest.param(
+        _deleting(483, "change_stream"), {"snapshots", "late_marked"}, marks=pytest.mark.slow
+    ),
     "a relay without a cursor drove out the witness of its successor": (
         Plan(95, 121, frozenset({"takeover", "lost_answer"}), relays=1, writers=2, entities=4),
         {"takeover", "lost_answer"},

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Generic, NamedTuple, TypeVar
 
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
-from bridge.core.model.positions import Position
+from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.batching import Batch, Batcher, BatchStep, EncodedBlock, EncodedRow
 from bridge.core.relay.dedupe import DedupeResult, DedupeWindow
@@ -151,6 +151,10 @@ class Accumulator(Generic[R]):
         else:
             if steps:
                 steps[-1] = steps[-1]._replace(end=page.end)
+        if self.halt is not None and not steps and isinstance(page.window, WatermarkPosition):
+            # Heads from a deposed leader make published events look out of order. Only a commit
+            # detects such heads, so one must succeed before the relay may stop.
+            steps.append(BatchStep(None, self._queued_position(), None))
         self._queue(steps)
 
     def _accept_block(
