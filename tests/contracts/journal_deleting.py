@@ -14,7 +14,7 @@ from tests.contracts.journal_subject import Reading, keys
 from tests.logs.capture import capture_logs
 from tests.waiting import wait_until
 
-__all__ = ["DeletedBeforeInitContract", "RecordedDeletionsContract"]
+__all__ = ["DeletedBeforeInitContract", "RecordedDeletionsContract", "published_without_loss"]
 
 
 class _Relay:
@@ -44,6 +44,14 @@ class _Relay:
     def catch_up(self):
         self._reading.restart()
         wait_until(lambda: any(self.step() for _ in range(20)), 90, "the relay has caught up")
+
+
+def published_without_loss(subject):
+    """Return what a new relay publishes, and assert that it reports nothing."""
+    relay = _Relay(subject)
+    relay.catch_up()
+    assert relay.reported == []
+    return relay.published
 
 
 def _history(pid, first, last):

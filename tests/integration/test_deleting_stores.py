@@ -158,6 +158,21 @@ def test_a_store_that_does_not_continue_its_topics_is_refused(journal, kafka, ap
     assert shop.bridge.end_of_run("relay", "--until-caught-up").code == refused.code != 0
 
 
+def test_an_erased_entity_is_accepted_once_it_is_recorded_as_deleted(journal, kafka, app, tmp_path):
+    shop = _Shop(journal, kafka, app, tmp_path)
+    shop.bridge.call("init")
+    shop.write("a", 1, 1)
+    shop.write("p", 1, 12)
+    shop.drain()
+    journal.database["events"].delete_many({"persistenceId": "p"})
+    _dump_and_load(journal.database)
+    shop.bridge.call("init")
+    assert "Erased entities" in shop.bridge.end_of_call("cursors", "reanchor", "--yes").err
+    journal.database.events_meta.update_one({"_id": "p"}, {"$set": {"deletedTo": 12}}, upsert=True)
+    shop.bridge.call("cursors", "reanchor", "--yes")
+    assert '"level": "error"' not in shop.drain()
+
+
 def test_a_restored_table_of_dynamodb_goes_on(dynamodb, kafka, app, tmp_path):
     journal = DynamodbJournal(dynamodb)
     shop = _Shop(journal, kafka, app, tmp_path)

@@ -1,6 +1,8 @@
 """The deletions of third-party journals in Cassandra, and their state at `bridge init`."""
 
+import time
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 
@@ -11,9 +13,12 @@ from bridge.core.watermark.requests import Deletion, DeletionsRead
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
 from bridge.journals.watermark.events import deleted_number
+from bridge.logs import get_logger
 from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraDeletions", "notes_key"]
+
+_log = get_logger("bridge.journals.cassandra")
 
 _AT_ONCE = 64
 """Concurrent requests."""
@@ -74,19 +79,36 @@ class CassandraDeletions:
         self._note(_COMPLETE, 0).result()
 
     def _before_first_events(self, entities: Iterable[Any]) -> Iterator[tuple[str, int]]:
-        """Yield the sequence number before the first event of each entity of actor-ts."""
+        """Yield the sequence number before the first event of each entity of actor-ts.
+
+        An entity without events is wholly deleted, unless its first append is under way. If it has
+        reserved its numbers recently, it is read again once that append would have ended.
+        """
         now_ms: int = self._session.execute(self._table.state("now")).one()[0]
+        recent = []
+        for entity, first in self._first_events(entities):
+            pid, reserved, updated_ms = entity
+            if first is not None:
+                yield pid, first - 1
+            elif (updated_ms or 0) < now_ms - _APPEND_LIMIT_MS:
+                yield pid, reserved
+            else:
+                recent.append(entity)
+        if recent:
+            _log.info("init_waits_for_appends", entities=len(recent), wait_ms=_APPEND_LIMIT_MS)
+            time.sleep(_APPEND_LIMIT_MS / 1_000)
+        for (pid, reserved, _), first in self._first_events(recent):
+            yield pid, reserved if first is None else min(reserved or 0, first - 1)
+
+    def _first_events(self, entities: Iterable[Any]) -> Iterator[tuple[Any, int | None]]:
+        """Yield each entity with the sequence number of its first event, if it has one."""
         for some in _batches(entities, _AT_ONCE):
             pending = [self._first_in(pid, 0) for pid, _, _ in some]
-            for (pid, reserved, updated_ms), response in zip(some, pending, strict=True):
-                try:
-                    first = self._first_event(pid, reserved or 0, response)
-                except ReadFailure:  # too many tombstones; the relay waits for the missing events
-                    continue
-                if first is not None:
-                    yield pid, first - 1
-                elif (updated_ms or 0) < now_ms - _APPEND_LIMIT_MS:
-                    yield pid, reserved
+            for entity, response in zip(some, pending, strict=True):
+                pid, reserved, _ = entity
+                # With too many tombstones the read fails; the relay waits for the missing events.
+                with suppress(ReadFailure):
+                    yield entity, self._first_event(pid, reserved or 0, response)
 
     def _first_event(self, pid: str, reserved: int, in_partition_0: ResponseFuture) -> int | None:
         for partition in range(reserved // self._table.partition_size + 1):

@@ -15,7 +15,7 @@ from bridge.journals.mongodb.client import Documents, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.event_reader import events_of
 
-__all__ = ["ChangeStream", "has_change_streams"]
+__all__ = ["ChangeStream", "has_change_streams", "majority_commit_point"]
 
 _Stream = change_stream.ChangeStream[dict[str, Any]]
 
@@ -45,6 +45,9 @@ server responds only after scanning its oplog up to the next event. For an old t
 always outlast the time-out.
 """
 
+_MAX_START_AGE_S = 86_400
+"""A stream does not start at an older `bridge init`, for the same reason."""
+
 
 class ChangeStream:
     """Returns majority-committed inserts. Positions are resume tokens.
@@ -52,6 +55,7 @@ class ChangeStream:
     Args:
         documents: returns the collection on the current connection.
         require_same: raises if the collection is no longer the one the cursor belongs to.
+        at_init: returns the oplog time that `bridge init` has noted for this collection, if any.
     """
 
     def __init__(
@@ -59,7 +63,10 @@ class ChangeStream:
         documents: Callable[[], Documents],
         collection: MongodbCollection,
         require_same: Callable[[], None],
+        at_init: Callable[[], Timestamp | None] = lambda: None,
     ) -> None:
+        self._at_init = at_init
+        self._was_lost = False
         self._documents = documents
         self._collection = collection
         self._require_same = require_same
@@ -67,14 +74,39 @@ class ChangeStream:
         self._timeouts = 0
 
     def end(self) -> str:
+        """Return the token of `bridge init` while the oplog has it, and otherwise the current one.
+
+        The earlier start keeps the events that are deleted before a new relay follows the stream.
+        """
         with mongodb_errors("opening a change stream"):
             # By default the stream would start after writes that are not yet majority-committed.
             # Neither the stream nor a scan would then see them.
-            read_to = self._majority_commit_point()
-            start = Timestamp(read_to.time, read_to.inc + 1)
-            watch = self._documents().watch
-            with watch(_PIPELINE, start_at_operation_time=start, batch_size=0) as stream:
+            now = majority_commit_point(self._documents())
+            at_init = None if self._was_lost else self._at_init()
+            start = now
+            if at_init is not None and 0 <= now.time - at_init.time < _MAX_START_AGE_S:
+                start = min(at_init, now) if self._reaches(at_init) else now
+            with self._watch_after(start) as stream:
                 return _token(stream)
+
+    def _reaches(self, time: Timestamp) -> bool:
+        """Return whether the oplog reaches back to a time."""
+        try:
+            with self._watch_after(time) as stream:
+                stream.try_next()
+        except OperationFailure as e:
+            if e.code not in _LOST:
+                raise
+            return False
+        except NetworkTimeout:
+            return False
+        return True
+
+    def _watch_after(self, time: Timestamp) -> _Stream:
+        start = Timestamp(time.time, time.inc + 1)
+        return self._documents().watch(
+            _PIPELINE, start_at_operation_time=start, batch_size=0, max_await_time_ms=1
+        )
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
         with mongodb_errors("following the change stream"):
@@ -91,6 +123,7 @@ class ChangeStream:
                 result = FeedLost(f"no response within socketTimeoutMS, {_MAX_TIMEOUTS} times")
         self._timeouts = 0
         if isinstance(result, FeedLost):
+            self._was_lost = True
             self.close()
             self._require_same()
         return result
@@ -118,20 +151,21 @@ class ChangeStream:
             rows += events
             for row in events:
                 size += len(row.payload or b"")
-            until = until or self._majority_commit_point()  # bounds the read under constant writes
+            # This bounds the read under constant writes.
+            until = until or majority_commit_point(self._documents())
             drained = change["clusterTime"] > until
             if drained or len(rows) >= limits.max_rows or size >= limits.max_bytes:
                 return FeedRead(rows, _token(stream), drained)
         return FeedRead(rows, _token(stream), drained=True)
 
-    def _majority_commit_point(self) -> Timestamp:
-        """Return the majority commit point: the oplog time up to which a read sees every write."""
-        documents = self._documents()
-        with documents.database.client.start_session() as session:
-            documents.find_one({"_id": 0}, {"_id": 1}, session=session)
-            if session.operation_time is None:
-                raise _incomplete("operation time")
-            return session.operation_time
+
+def majority_commit_point(documents: Documents) -> Timestamp:
+    """Return the oplog time up to which a read sees every write."""
+    with documents.database.client.start_session() as session:
+        documents.find_one({"_id": 0}, {"_id": 1}, session=session)
+        if session.operation_time is None:
+            raise _incomplete("operation time")
+        return session.operation_time
 
 
 def has_change_streams(documents: Documents) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
-from bridge.journals.mongodb.change_stream import has_change_streams
+from bridge.journals.mongodb.change_stream import has_change_streams, majority_commit_point
 from bridge.journals.mongodb.client import (
     MongodbClient,
     MongodbDatabase,
@@ -14,7 +14,7 @@ from bridge.journals.mongodb.client import (
 )
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.deletions import MongodbDeletions
-from bridge.journals.mongodb.state import STATE
+from bridge.journals.mongodb.state import STATE, MongodbState
 from bridge.journals.ports.findings import Finding, Inspection, error, refuse, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
@@ -52,6 +52,7 @@ class MongodbInstaller(Installer):
         self._relay = relay
         self._url = url
         self._collection = collection
+        self._state = MongodbState(relay, collection.name)
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         _refuse_role(relay_role)
@@ -70,6 +71,9 @@ class MongodbInstaller(Installer):
                 database[self._collection.name].create_index(keys, name=name)
         if self._collection.records_deletions:
             with noting_deletions(), self._database() as database:
+                events = database[self._collection.name]
+                if self._ordering != "watermark" and has_change_streams(events):
+                    self._state.note_feed_start(database, majority_commit_point(events))
                 self._deletions(database).note_at_init()
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
@@ -98,7 +102,7 @@ class MongodbInstaller(Installer):
             else:
                 events.drop()
             self._deletions(database).forget()
-            database[STATE].delete_one({"_id": "/".join(self._relay)})
+            self._state.forget(database)
             if database[STATE].find_one() is None:
                 database[STATE].drop()
 

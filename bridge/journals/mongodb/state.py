@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+from bson import Timestamp
+
 from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.mongodb.client import MongodbDatabase, mongodb_errors
@@ -20,6 +22,7 @@ class MongodbState:
         self.relay = relay
         self._events = events
         self._key = {"_id": "/".join(relay)}
+        self._feed_key = {"_id": "/".join((*relay, "feed"))}
         self._established = ""
 
     def identity(self, database: MongodbDatabase, _: JournalIdentity | None) -> JournalIdentity:
@@ -34,6 +37,21 @@ class MongodbState:
         if values := change(self.read(database)):
             with mongodb_errors("writing a witness"):  # one document, so they change together
                 database[STATE].update_one(self._key, {"$set": values}, upsert=True)
+
+    def note_feed_start(self, database: MongodbDatabase, time: Timestamp) -> None:
+        """Note where the change stream starts, unless that is noted for this collection."""
+        if self.feed_start(database) is None:
+            note = {"collection": self._system(database), "time": time}
+            database[STATE].replace_one(self._feed_key, note, upsert=True)
+
+    def feed_start(self, database: MongodbDatabase) -> Timestamp | None:
+        """Return the noted start; None if it is that of another collection, as after a reload."""
+        note = database[STATE].find_one({**self._feed_key, "collection": self._system(database)})
+        return None if note is None else note["time"]
+
+    def forget(self, database: MongodbDatabase) -> None:
+        """Delete the witnesses and the start of the change stream."""
+        database[STATE].delete_many({"$or": [self._key, self._feed_key]})
 
     def require_unchanged(self, database: MongodbDatabase) -> None:
         """Raise unless the collection is the one that `identity` saw last."""

@@ -79,7 +79,10 @@ class MongodbStore:
             self._deletions if collection.records_deletions else None
         )
         self._stream = ChangeStream(
-            self._documents, collection, lambda: self._state.require_unchanged(self._connected())
+            self._documents,
+            collection,
+            lambda: self._state.require_unchanged(self._connected()),
+            lambda: self._state.feed_start(self._connected()),
         )
 
     def connect(self) -> None:

@@ -13,7 +13,8 @@ __all__ = ["START_OVER", "require_no_entity_behind"]
 
 START_OVER = (
     "if the store was loaded only in part, load the rest and run this again. Otherwise delete the "
-    "journal's topics, including the internal ones, and start a relay, which publishes it again"
+    "journal's topics, including the internal ones, and start a relay. It publishes the store "
+    "again, without the events that the application has deleted"
 )
 """The hint for a store that does not continue its topics: its events cannot be compared."""
 
@@ -53,6 +54,7 @@ def require_no_entity_behind(context: JournalContext) -> None:
                 f"journal {context.name}: {count:,} entities are behind their published heads, "
                 f"such as {shortened(repr(pid))}, which ends at {stored.of(pid)} and is published "
                 f"up to {published}: it is not the same history",
-                START_OVER,
+                "if they were erased on purpose, record their events as deleted (see 'Erased "
+                f"entities' in the manual); {START_OVER}",
                 code="reanchor-refused",
             )

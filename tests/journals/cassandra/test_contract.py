@@ -2,10 +2,16 @@
 
 from collections.abc import Iterator
 from contextlib import closing
+from time import time
+from types import SimpleNamespace
 
 import pytest
 
-from tests.contracts.journal_deleting import DeletedBeforeInitContract, RecordedDeletionsContract
+from tests.contracts.journal_deleting import (
+    DeletedBeforeInitContract,
+    RecordedDeletionsContract,
+    published_without_loss,
+)
 from tests.contracts.journal_unordered import UnorderedJournalContract
 from tests.journals.cassandra.subject import (
     SUBJECTS,
@@ -48,3 +54,15 @@ class TestDeletionsOfActorTs(DeletedBeforeInitContract):
     def subject(self, cassandra, cassandra_url):
         with closing(ActorTsSubject(cassandra, cassandra_url)) as subject:
             yield subject
+
+    def test_init_waits_to_tell_a_recent_deletion_from_an_append(self, subject, monkeypatch):
+        subject.commit(("wiped", 1), ("wiped", 2))
+        subject.compact("wiped", 2)
+        subject._raise_to("metadata", "max_sequence_nr", "slow", 1)
+        touch = "UPDATE {}.metadata SET updated_at = %s WHERE persistence_id IN ('wiped', 'slow')"
+        subject.run(touch, int(time() * 1_000))
+        clock = SimpleNamespace(sleep=lambda _: subject.commit(("slow", 1)))
+        monkeypatch.setattr("bridge.journals.cassandra.deletions.time", clock)
+        subject.init_again()
+        subject.commit(("wiped", 3))
+        assert sorted(published_without_loss(subject)) == [("slow", 1), ("wiped", 3)]

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from bridge.errors import SetupError
-from tests.contracts.journal_deleting import RecordedDeletionsContract
+from tests.contracts.journal_deleting import RecordedDeletionsContract, published_without_loss
 from tests.contracts.journal_unordered import ChangeFeedJournalContract, UnorderedJournalContract
 from tests.journals.mongodb.subject import SUBJECTS, ActorTsSubject, MongodbSubject
 from tests.services.mongodb import MongodbServer, local_mongodb
@@ -47,6 +47,14 @@ class TestDeletionsWithChangeStreams(RecordedDeletionsContract):
     @pytest.fixture
     def subject(self, journal):
         return journal
+
+    def test_the_stream_keeps_what_is_deleted_between_init_and_the_first_relay(self, subject):
+        subject.init_again()
+        subject.commit(("p", 1), ("p", 2), ("p", 3), ("q", 1))
+        subject.compact("p", 2)
+        subject.compact("q", 1)
+        subject.installer().install(None)  # as each upgrade does
+        assert sorted(published_without_loss(subject)) == [("p", 1), ("p", 2), ("p", 3), ("q", 1)]
 
 
 class TestDeletionsWithoutChangeStreams(RecordedDeletionsContract):
