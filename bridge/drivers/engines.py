@@ -1,14 +1,16 @@
 """Gives SQLAlchemy engines the time limits and the error classification of their drivers."""
 
+from contextlib import closing
 from typing import Any
 
 from sqlalchemy import URL, Dialect, Engine, event
 
 from bridge.drivers import mysql
 from bridge.drivers.extras import require_driver
+from bridge.drivers.session_settings import mysql_settings
 from bridge.errors import BridgeError
 
-__all__ = ["MYSQL_PACKAGES", "connection_error", "limit_waits", "require_extra"]
+__all__ = ["MYSQL_PACKAGES", "connection_error", "limit_waits", "require_extra", "set_up_mysql"]
 
 MYSQL_PACKAGES = frozenset({"aiomysql", "asyncmy", "MySQLdb", "pymysql"})
 """The drivers whose errors have the server's error number as their first argument."""
@@ -29,6 +31,18 @@ def limit_waits(engine: Engine) -> None:
         event.listen(engine, "do_connect", _connect_postgres)
     elif engine.dialect.driver in {"pymysql", "mysqldb"}:
         event.listen(engine, "do_connect", _connect_mysql)
+
+
+def set_up_mysql(engine: Engine) -> None:
+    """Give each connection of an engine for MySQL or MariaDB bridge's settings."""
+
+    def set_up(connection: Any, _: object) -> None:
+        with closing(connection.cursor()) as cursor:
+            for statement in mysql_settings(autocommit=False):
+                cursor.execute(statement)
+
+    # First, because SQLAlchemy adopts the session's quoting.
+    event.listen(engine, "connect", set_up, insert=True)
 
 
 def _connect_postgres(dialect: Dialect, _: object, args: Any, options: dict[str, Any]) -> Any:

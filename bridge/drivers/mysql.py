@@ -9,7 +9,7 @@ from bridge.drivers import failures
 from bridge.drivers.failures import DeadlockError, Refusal, network_error, refused
 from bridge.errors import BridgeError, ConfigError
 
-__all__ = ["connect", "connection_error"]
+__all__ = ["connect", "connection_error", "require_internals"]
 
 _REFUSALS: Final[Mapping[Refusal, frozenset[int]]] = {
     # Also: host not allowed, password expired, account locked, unusable authentication plugin.
@@ -68,8 +68,24 @@ def _connect_pymysql(driver: Any, settings: dict[str, Any]) -> Any:
     connection = _sharing_tls_context(driver.Connection)(
         **{**settings, "read_timeout": settings["connect_timeout"]}
     )
+    require_internals(connection, "_read_timeout", "_create_ssl_ctx")
     connection._read_timeout = settings["read_timeout"]
     return connection
+
+
+def require_internals(connection: Any, *names: str) -> None:
+    """Close a connection of PyMySQL that lacks these private attributes, and raise `ConfigError`.
+
+    A release that has renamed one would otherwise fail later, or ignore a time-out in silence.
+    """
+    pymysql_class = type(connection).__base__ or object
+    if missing := [n for n in names if n not in vars(connection) and not hasattr(pymysql_class, n)]:
+        connection.close()
+        raise ConfigError(
+            f"MySQL: this release of PyMySQL has no {', '.join(missing)}, which bridge needs",
+            "run `pip install 'PyMySQL==1.2.*'`",
+            code="extra-missing",
+        )
 
 
 @cache

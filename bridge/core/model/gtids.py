@@ -1,5 +1,6 @@
 """Global transaction ids (GTIDs) of MySQL and MariaDB, and sets of them."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import starmap
@@ -7,7 +8,7 @@ from typing import NamedTuple
 
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 
-__all__ = ["NO_GTIDS", "Gtid", "GtidState", "SourceGtid"]
+__all__ = ["NO_GTIDS", "Gtid", "GtidState", "SourceGtid", "gtid_tag"]
 
 
 class Gtid(NamedTuple):
@@ -122,3 +123,9 @@ def _source_text(source: str, ids: IdRanges) -> str:
 
 NO_GTIDS = GtidState()
 """The state before the first transaction."""
+
+
+def gtid_tag(gtid_set: str) -> str | None:
+    """Return the first tag in a GTID set of MySQL 8.3 or later; None if it has none."""
+    found = re.search(r":([a-z_]\w*)", gtid_set)
+    return found[1] if found else None

@@ -19,9 +19,10 @@ from sqlalchemy.exc import (
 from sqlalchemy.pool import NullPool
 
 from bridge.config.backends.sql import GENERIC_PREFIX
-from bridge.drivers.engines import connection_error, limit_waits, require_extra
+from bridge.drivers.engines import connection_error, limit_waits, require_extra, set_up_mysql
 from bridge.drivers.failures import mark_reached, network_error, was_reached
 from bridge.drivers.renewable_url import current_url
+from bridge.drivers.session_settings import POSTGRES_DEFAULTS, local_settings, postgres_settings
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
 from bridge.journals.generic.values import as_text
@@ -68,6 +69,8 @@ class GenericSession:
         limit_waits(self._engine)
         if self._engine.dialect.name == "sqlite":
             event.listen(self._engine, "begin", _begin)
+        elif server is _MYSQL:
+            set_up_mysql(self._engine)
         event.listen(self._engine, "connect", self._set_up)
         with self._errors():
             self._connection = self._engine.connect()
@@ -181,8 +184,6 @@ class Server:
 
 _MYSQL: Final = Server(
     "pymysql",
-    on_connect="SET /*M! max_statement_time = 0, */ /*!80000 max_execution_time = 0, */ "
-    "sql_big_selects = 1",
     flushes="SELECT @@GLOBAL.innodb_flush_log_at_trx_commit = 1",
     is_read_only="SELECT CAST(@@GLOBAL.read_only AS CHAR) NOT IN ('0', 'OFF')",
 )
@@ -192,7 +193,9 @@ _SERVERS: Final[Mapping[str, Server]] = {
     "mariadb": _MYSQL,
     "postgresql": Server(
         "psycopg",
-        on_begin="SET LOCAL synchronous_commit = on; SET LOCAL statement_timeout = 0",
+        on_begin=local_settings(
+            {"synchronous_commit": "on", **postgres_settings(0), **POSTGRES_DEFAULTS}
+        ),
         is_read_only="SELECT pg_is_in_recovery()",
     ),
     "sqlite": Server(on_connect="PRAGMA synchronous = EXTRA"),

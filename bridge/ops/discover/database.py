@@ -3,7 +3,7 @@
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -15,7 +15,6 @@ from sqlalchemy import (
     NullPool,
     column,
     create_engine,
-    event,
     literal_column,
     or_,
     select,
@@ -26,9 +25,11 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.sql import ColumnElement, quoted_name
 
 from bridge.config.backends.known import backend_of, url_problem
-from bridge.drivers.engines import connection_error, limit_waits, require_extra
+from bridge.core.model.gtids import gtid_tag
+from bridge.drivers.engines import connection_error, limit_waits, require_extra, set_up_mysql
 from bridge.drivers.extras import mysql_driver
 from bridge.drivers.failures import outage, refused
+from bridge.drivers.session_settings import POSTGRES_DEFAULTS, TEXT_FORMS, local_settings
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.journals.shared.named_sql import like_pattern, named_statements
@@ -126,12 +127,8 @@ class DatabaseSurvey:
         self._sql = named_statements("bridge.ops.discover", name)
         self._engine = create_engine(parsed, poolclass=NullPool)
         limit_waits(self._engine)
-        if "plain_mode" in self._sql:  # first, because SQLAlchemy adopts the session's quoting
-            event.listen(self._engine, "connect", self._set_plain_mode, insert=True)
-
-    def _set_plain_mode(self, connection: Any, _: object) -> None:
-        with closing(connection.cursor()) as cursor:
-            cursor.execute(self._sql["plain_mode"])
+        if name == "mysql":
+            set_up_mysql(self._engine)
 
     def tables(self) -> list[TableFacts]:
         """Return all tables that the role can see. Only tables of tags come with rows."""
@@ -284,6 +281,8 @@ class DatabaseSurvey:
         for name, needed in BINLOG_SETTINGS.items():
             if settings.get(name, needed) != needed:  # some exist in only one of the products
                 yield Obstacle("log", False, f"set {name} = {needed}{_STEPS.get(name, '')}")
+        if "gtid_executed" in settings and gtid_tag(self._rows(conn, "executed_gtids")[0][0]):
+            yield Obstacle("log", False, "use a server without tagged GTIDs")
         held: set[str] = set()
         held_globally: set[str] = set()
         for (line,) in conn.exec_driver_sql("SHOW GRANTS"):
@@ -319,6 +318,8 @@ class DatabaseSurvey:
             with self._engine.connect() as conn:
                 product = "mariadb" if getattr(conn.dialect, "is_mariadb", False) else "mysql"
                 steps = [self._sql.get(f"limit_{product}"), *self._sql["begin"].split(";")]
+                if self.dialect == "postgresql":
+                    conn.exec_driver_sql(local_settings({**TEXT_FORMS, **POSTGRES_DEFAULTS}))
                 for step in filter(None, steps):
                     conn.exec_driver_sql(step.format(seconds=_TIMEOUT_S))
                 yield conn

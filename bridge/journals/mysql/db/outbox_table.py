@@ -289,6 +289,5 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return connect(self._url, f"working on the rows of {self._table.table}")
 
     def _prepare(self, session: MysqlSession, /) -> None:
-        session.rows(load(_FILE, "settings"))
         if not session.value(load(_FILE, "logs_statements")):  # that format refuses the level
             session.rows(load(_FILE, "no_gap_locks"))

@@ -14,41 +14,16 @@ from bridge.drivers.engines import require_extra
 from bridge.drivers.extras import mysql_driver
 from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_login, current_url
+from bridge.drivers.session_settings import mysql_settings
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.outbox_table import RowRefusedError
 from bridge.journals.shared.log.silence import LogSilence
 from bridge.redact import redact
 
-__all__ = [
-    "LENIENT_MODE",
-    "STAY_OPEN",
-    "LockWaitError",
-    "MysqlSession",
-    "TooDeepError",
-    "connect",
-    "connect_options",
-]
+__all__ = ["LockWaitError", "MysqlSession", "TooDeepError", "connect", "connect_options"]
 
 Rows = Sequence[tuple[Any, ...]]
-
-LENIENT_MODE = "SET SESSION sql_mode = 'NO_ENGINE_SUBSTITUTION'"
-"""A strict mode makes an odd value, such as a zero date, fail a statement that copies it. A trigger
-keeps the mode that it was created in."""
-
-STAY_OPEN = "SET SESSION wait_timeout = 28800"
-"""The servers' own default. A short limit would end a session that rests between its rounds."""
-
-_SETTINGS = (
-    # The only level that allows writes on a server with statement-based binary logging.
-    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
-    LENIENT_MODE,
-    # The server's or the account's defaults must not truncate a result, or refuse a long scan.
-    "SET SESSION innodb_lock_wait_timeout = 5, sql_big_selects = 1, sql_safe_updates = 0,"
-    " sql_select_limit = 18446744073709551615, group_concat_max_len = 16777216,"
-    " max_sort_length = 8192",
-    STAY_OPEN,
-)
 
 _UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger
 _READ_ONLY = frozenset({1290, 1792, 1836})
@@ -67,7 +42,7 @@ class TooDeepError(OperatorError):
 
 
 class MysqlSession:
-    """One autocommit connection, used by one thread at a time.
+    """One autocommit connection with bridge's settings, used by one thread at a time.
 
     Args:
         doing: names its task in errors.
@@ -96,6 +71,9 @@ class MysqlSession:
             self._connection = mysql.connect(self._driver, options)
         mark_reached(self._key)
         self.id: int = self._connection.thread_id()
+        with self.closed_on_error():
+            for statement in mysql_settings(autocommit=True):
+                self.rows(statement)
 
     @cached_property
     def version(self) -> str:
@@ -205,19 +183,14 @@ class MysqlSession:
 
 
 def connect(url: str, doing: str, silence: LogSilence | None = None) -> MysqlSession:
-    """Open a session with the relay's settings.
+    """Open a session, with the URL's current credentials.
 
     Args:
         url: ``mysql://`` and ``mariadb://`` use mysqlclient if it is installed, and else PyMySQL.
             ``mysql+pymysql://`` always uses PyMySQL.
         doing, silence: see `MysqlSession`.
     """
-    session = MysqlSession(current_url(url), doing, silence)
-    with session.closed_on_error():
-        time_limit = "max_statement_time" if session.is_mariadb else "max_execution_time"
-        for setting in (f"SET SESSION {time_limit} = 0", *_SETTINGS):
-            session.rows(setting)
-    return session
+    return MysqlSession(current_url(url), doing, silence)
 
 
 def connect_options(url: URL) -> Mapping[str, Any]:

@@ -12,9 +12,10 @@ from typing import Any
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import RowKey
+from bridge.drivers.session_settings import STAY_OPEN
 from bridge.journals.mysql.db.purged_numbers import add_purged_numbers
 from bridge.journals.mysql.db.server import exact_collation
-from bridge.journals.mysql.db.session import STAY_OPEN, MysqlSession, connect
+from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, parse_released
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable

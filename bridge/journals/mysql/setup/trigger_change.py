@@ -2,9 +2,10 @@
 
 from typing import Self
 
+from bridge.drivers.session_settings import LENIENT_MODE
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.column_sql import literal
-from bridge.journals.mysql.db.session import LENIENT_MODE, MysqlSession
+from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep

@@ -34,8 +34,9 @@ WHERE table_schema = DATABASE() AND table_name = %(table)s AND non_unique = 0
 
 -- name: blockers
 -- Open transactions that have changed rows in any table. A prepared transaction has no session.
+-- InnoDB shows their start in the zone of the server's machine.
 SELECT trx.trx_id, NULLIF(trx.trx_mysql_thread_id, 0), session.user, session.command,
-       TIMESTAMPDIFF(MICROSECOND, trx.trx_started, NOW(6)) / 1000000.0
+       TIMESTAMPDIFF(MICROSECOND, trx.trx_started, CONVERT_TZ(NOW(6), '+00:00', 'SYSTEM')) / 1000000.0
 FROM information_schema.innodb_trx AS trx
 LEFT JOIN information_schema.processlist AS session ON session.id = trx.trx_mysql_thread_id
 WHERE trx.trx_rows_modified > 0 ORDER BY trx.trx_started LIMIT 100

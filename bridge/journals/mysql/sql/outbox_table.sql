@@ -175,10 +175,6 @@ FROM (SELECT RIGHT(persistence_id, 32) AS digest, TRUE AS is_receipt FROM bridge
       UNION ALL SELECT {key} COLLATE {collation}, FALSE FROM {journal_table} AS raw) AS digests
 GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
 
--- name: settings
--- In UTC no hour occurs twice.
-SET SESSION time_zone = '+00:00'
-
 -- name: no_lock_wait
 -- MySQL raises the wait to 1 s.
 SET SESSION innodb_lock_wait_timeout = 0

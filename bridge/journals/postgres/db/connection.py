@@ -11,9 +11,10 @@ from psycopg.rows import TupleRow
 from bridge.drivers import postgres
 from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_url
+from bridge.drivers.session_settings import POSTGRES_DEFAULTS, postgres_settings
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.findings import Finding
-from bridge.journals.postgres.db.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
+from bridge.journals.postgres.db.local_settings import LocalConnection, LocalCursor
 from bridge.redact import redact
 
 __all__ = ["check_primary", "connect", "database_errors", "interrupt", "is_pooled", "own_session"]
@@ -64,6 +65,7 @@ def connect(
         try:
             if isinstance(conn, LocalConnection):
                 conn.unfiltered = unfiltered
+                conn.note_defaults()
                 with conn.transaction():
                     _outlast_pauses(conn)  # a pooler in statement mode refuses the transaction
             else:
@@ -83,13 +85,13 @@ def _outlast_pauses(conn: Connection[TupleRow]) -> None:
 
 
 def _set_up_walsender(conn: Connection[TupleRow]) -> None:
-    """Set the output formats. Session settings are safe here: a walsender is never pooled."""
+    """Apply the settings. Session settings are safe here: a walsender is never pooled."""
     try:
         conn.execute("IDENTIFY_SYSTEM")
     except psycopg.errors.SyntaxError:
         what = "PostgreSQL: a pooler has turned a replication connection into an ordinary one"
         raise postgres.no_replication(what) from None
-    settings = {**TEXT_FORMS, "statement_timeout": "0"}
+    settings = {**postgres_settings(conn.pgconn.server_version), **POSTGRES_DEFAULTS}
     conn.execute("; ".join(f"SET {name} = '{value}'" for name, value in settings.items()))
 
 

@@ -19,32 +19,20 @@ from psycopg.abc import Params
 from psycopg.pq import Format, TransactionStatus
 
 from bridge.drivers import postgres
+from bridge.drivers.session_settings import POSTGRES_DEFAULTS, postgres_settings
 
-__all__ = ["TEXT_FORMS", "LocalConnection", "LocalCursor"]
-
-TEXT_FORMS: Final[Mapping[str, str]] = {
-    "DateStyle": "ISO, MDY",
-    "IntervalStyle": "postgres",
-    "TimeZone": "UTC",
-    "bytea_output": "hex",
-    "extra_float_digits": "1",
-}
-"""Settings that decide how a value is printed. A role's defaults must not change a record."""
+__all__ = ["LocalConnection", "LocalCursor"]
 
 _SETTINGS: Final[Mapping[str, str]] = {
-    **TEXT_FORMS,
     # A generic plan cannot know how few rows a window holds and may scan the whole table.
     "plan_cache_mode": "force_custom_plan",
     "jit": "off",
     "client_min_messages": "warning",
-    # Sorting a backfill takes minutes. The driver limits the wait for a response.
-    "statement_timeout": "0",
 }
 _OF_SESSION: Final[dict[str, str]] = {
     "default_transaction_isolation": "read committed",
     "plan_cache_mode": "force_generic_plan",
 }
-_HAS_TRANSACTION_TIMEOUT: Final = 170_000
 
 PLAN_S = 10.0
 """The lifetime of a prepared statement's plan. A plan for a small table may scan it."""
@@ -73,12 +61,11 @@ class _Prelude(NamedTuple):
 
 
 @cache
-def _prelude(server_version: int, *, unfiltered: bool) -> _Prelude:
-    settings = dict(_SETTINGS)
+def _prelude(server_version: int, changed: tuple[str, ...], *, unfiltered: bool) -> _Prelude:
+    settings = {**postgres_settings(server_version), **_SETTINGS}
+    settings |= {name: POSTGRES_DEFAULTS[name] for name in changed}
     if unfiltered:
         settings["row_security"] = "off"
-    if server_version >= _HAS_TRANSACTION_TIMEOUT:
-        settings["transaction_timeout"] = "0"
     statements = (f"SET LOCAL {name} = '{value}'".encode() for name, value in settings.items())
     calls = (f"set_config('{name}', '{value}', true)" for name, value in settings.items())
     kept = settings | _OF_SESSION
@@ -137,6 +124,17 @@ class LocalConnection(postgres.Connection):
 
     unfiltered = False
     _planned_s = 0.0
+    _changed_defaults: tuple[str, ...] = ()
+
+    def note_defaults(self) -> None:
+        """Find the `POSTGRES_DEFAULTS` that the server, the database or the role has changed."""
+        query = "SELECT " + ", ".join(f"current_setting('{name}')" for name in POSTGRES_DEFAULTS)
+        [found] = psycopg.Cursor(self).execute(query.encode())
+        self._changed_defaults = tuple(
+            name
+            for (name, default), value in zip(POSTGRES_DEFAULTS.items(), found, strict=True)
+            if value != default
+        )
 
     @property
     def has_settings(self) -> bool:
@@ -157,7 +155,9 @@ class LocalConnection(postgres.Connection):
 
     @property
     def prelude(self) -> _Prelude:
-        return _prelude(self.pgconn.server_version, unfiltered=self.unfiltered)
+        return _prelude(
+            self.pgconn.server_version, self._changed_defaults, unfiltered=self.unfiltered
+        )
 
     @contextmanager
     def transaction(

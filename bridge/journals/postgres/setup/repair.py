@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from psycopg import sql
 
-from bridge.journals.postgres.db.local_settings import TEXT_FORMS
+from bridge.drivers.session_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table_expressions import event_key, stored_bytes, stored_source
 from bridge.journals.postgres.setup.bypassed_rows import (

@@ -6,7 +6,7 @@ from enum import Enum, auto
 from psycopg import sql
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX
-from bridge.journals.postgres.db.local_settings import TEXT_FORMS
+from bridge.drivers.session_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table_expressions import event_columns, is_event, stored_bytes
 from bridge.journals.postgres.setup.install_step import Names

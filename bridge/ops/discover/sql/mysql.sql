@@ -1,9 +1,5 @@
--- name: plain_mode
--- Other modes change the syntax of these statements, and how SHOW GRANTS quotes names.
-SET SESSION sql_mode = '', sql_quote_show_create = 1
-
 -- name: begin
-SET SESSION time_zone = '+00:00', lock_wait_timeout = {seconds};
+SET SESSION lock_wait_timeout = {seconds};
 START TRANSACTION READ ONLY
 
 -- name: limit_mariadb
@@ -11,6 +7,10 @@ SET SESSION max_statement_time = {seconds}
 
 -- name: limit_mysql
 SET SESSION max_execution_time = {seconds}000
+
+-- name: executed_gtids
+-- SHOW VARIABLES cuts a long value.
+SELECT @@GLOBAL.gtid_executed
 
 -- name: columns
 -- MariaDB prints a missing default as 'NULL'.

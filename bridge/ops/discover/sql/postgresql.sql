@@ -1,8 +1,6 @@
 -- name: begin
 SET TRANSACTION READ ONLY;
-SET LOCAL statement_timeout = '{seconds}s';
-SET LOCAL TimeZone = 'UTC';
-SET LOCAL DateStyle = 'ISO'
+SET LOCAL statement_timeout = '{seconds}s'
 
 -- name: columns
 SELECT n.nspname, c.relname, a.attname,

@@ -22,6 +22,7 @@ from bridge.core.model.gtids import GtidState
 from bridge.drivers import mysql
 from bridge.drivers.failures import outage, refused
 from bridge.drivers.renewable_url import current_login, current_url
+from bridge.drivers.session_settings import mysql_settings
 from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.mysql.binlog.events.wire import BinlogEventReader
 from bridge.journals.mysql.binlog.gtid_range import GoneError
@@ -149,6 +150,10 @@ class BinlogStream:
         except pymysql.Error as e:  # here, access is denied to the login, and not to the log
             raise self._error(e, logged_in=False) from None
         connection = self._connections[-1]
+        mysql.require_internals(connection, "_read_bytes", "_rfile", "_sock")
+        with connection.cursor() as cursor:
+            for statement in mysql_settings(autocommit=True):
+                cursor.execute(statement)
         connection._rfile = BufferedReader(connection._rfile.detach(), _BUFFER_BYTES)
         return connection
 

@@ -82,7 +82,6 @@ class BinlogOriginals:
         """Return the originals of those events of the backfill whose rows are still there."""
         originals, room = {}, BACKFILL_BYTES
         with self._connect("mapping") as session:
-            session.rows("SET SESSION time_zone = '+00:00'")  # the log has a TIMESTAMP in UTC
             found = columns(session, self._table.table)
             described = [_described(name, column) for name, column in found.items()]
             row = RowExpressions(self._table.layout, found, "raw", copied=False)
