@@ -15,6 +15,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "check_failed": "A background check of the service port has failed.",
     "unavailable": "A server is unavailable; retrying.",
     "url_file_unusable": "The journal's url_file cannot be used now; its previous URL is used.",
+    "init_waits_for_appends": "`init` waits to tell deleted entities from those being written.",
     # Relays and their group
     "leads": "This relay leads these shards.",
     "stands_by": "This relay is a standby.",
@@ -74,9 +75,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "backfill_rows_missing": (
         "Rows were deleted or changed before the backfill read them, so it cannot publish them."
     ),
-    "events_possibly_missed": (
-        "A statement was logged as text; any events that it added are not published."
-    ),
+    "events_possibly_missed": "A change was not logged as inserted rows; it publishes no event.",
     "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (
         "Rows with the key of an earlier event were dropped; any new event among them is lost."

@@ -158,6 +158,9 @@ rds_heartbeat = statements(
     "SET binlog_format = STATEMENT",
     "INSERT INTO mysql.rds_heartbeat2(id, value) values (1, UNIX_TIMESTAMP()) "
     "ON DUPLICATE KEY UPDATE value = value + 1",
+    # RDS for MariaDB; MySQL skips the comment.
+    "/*M! SET STATEMENT binlog_format = STATEMENT FOR */ INSERT INTO mysql.rds_heartbeat2 "
+    "values (1, 1) ON DUPLICATE KEY UPDATE value = 2",
 )
 
 

@@ -66,7 +66,7 @@ OPERATIONS = {"postgresql": _POSTGRESQL, "mariadb": _MYSQL, "mysql": _MYSQL}
 _SAMPLES = {
     "postgresql-trigger-store": ["pg_repack", "GRANT and REVOKE"],
     "postgresql-log-partitions": ["pg_repack", "new owner"],
-    "mariadb-log-outbox": ["pt-table-checksum", "new columns are read"],
+    "mariadb-log-outbox": ["pt-table-checksum", "RDS heartbeat", "new columns are read"],
 }
 
 

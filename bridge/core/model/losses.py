@@ -29,7 +29,7 @@ class LossCause(Enum):
     OLDER_ROWS = ("older_rows_left_out", "any rows from before a new cursor's start")
     PURGED_ROWS = ("purged_rows_left_out", "any rows whose copies were purged before a new cursor")
     MESSAGE = ("message_not_transactional", "logical decoding messages outside a transaction")
-    STATEMENT = ("events_possibly_missed", "any events of statements that were logged as text")
+    STATEMENT = ("events_possibly_missed", "any events that were not logged as inserted rows")
     RENAMED = (
         "table_joined_late",
         "the older rows of a table that was attached or renamed into the journal",

@@ -3,7 +3,7 @@
 import re
 from typing import Any
 
-from bridge.core.model.gtids import GtidState
+from bridge.core.model.gtids import GtidState, gtid_tag
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.mysql.db.server import release
 from bridge.journals.mysql.db.session import MysqlSession
@@ -116,10 +116,13 @@ def _extent(session: MysqlSession) -> tuple[GtidState, GtidState]:
             "set it to ON",
             code="database-settings",
         )
-    if tag := re.search(r":([a-z_]\w*)", logged):
+    if tag := gtid_tag(logged):
         raise SetupError(
-            f"the server has tagged GTIDs (tag {tag[1]}), by which its binary log cannot be read",
-            "use ordering gaps",
+            f"the server has tagged GTIDs (tag {tag}), by which its binary log cannot be read",
+            "use the trigger: stop the writers and the relays, and run `bridge uninstall "
+            "--drop-events`. Remove `ordering` from the journal, and run `bridge init`. If a relay "
+            "has run before, then run `bridge cursors reanchor --drop-events`, which publishes the "
+            "rows that the table still has",
             code="database-settings",
         )
     return GtidState.parse(logged), GtidState.parse(purged)

@@ -2,8 +2,8 @@
 
 import pytest
 
+from bridge.journals.mysql.binlog.stream.normal_form import CUT_OFF, normal_form
 from bridge.journals.mysql.binlog.stream.statements import (
-    CUT_OFF,
     plain_target,
     renamed_columns,
     rollback_target,
@@ -27,6 +27,10 @@ _OURS = ("shop", "events")
         ("-- note\n(SELECT store(1))", True),
         ("CALL store()", True),
         ("SET STATEMENT max_statement_time=1 FOR INSERT INTO t VALUES (1)", True),
+        ("SET STATEMENT binlog_format=STATEMENT FOR INSERT INTO mysql.beat VALUES (1)", False),
+        ("SET STATEMENT sql_mode=' FOR INSERT t' FOR DELETE FROM t", False),
+        ("/*!50000 INSERT INTO t VALUES (1) */", True),
+        ("INSERT /* into */ INTO /* t */ mysql.beat VALUES (1)", False),
         ("DELETE FROM t", False),
         ("CREATE TABLE t (id INT)", False),
         ("TRUNCATE t", False),
@@ -34,12 +38,13 @@ _OURS = ("shop", "events")
     ],
 )
 def test_statements_that_may_write_to_the_journal(statement: str, may_write: bool) -> None:
-    assert writes(statement, "shop", "shop") is may_write
-    assert not writes(statement.replace("shop", "other"), "other", "shop")
+    assert writes(normal_form(statement), "shop", "shop") is may_write
+    assert not writes(normal_form(statement.replace("shop", "other")), "other", "shop")
 
 
 def test_savepoints_are_identified_by_name() -> None:
-    assert savepoint("SAVEPOINT `a b`") == rollback_target("ROLLBACK TO `a b`") == "`a b`"
+    assert savepoint(normal_form("SAVEPOINT `a b`")) == "a b"
+    assert rollback_target(normal_form("ROLLBACK TO `a b`")) == "a b"
     assert rollback_target("ROLLBACK TO SAVEPOINT x") == "x"
     assert savepoint("ROLLBACK") is rollback_target("ROLLBACK") is None
 
@@ -65,10 +70,15 @@ def test_savepoints_are_identified_by_name() -> None:
         ("ALTER TABLE shop.events IMPORT TABLESPACE", "not in the binary log"),
         ("ALTER TABLE others IMPORT TABLESPACE", None),
         ("TRUNCATE TABLE events", None),
+        ("ALTER TABLE events COMMENT 'do not RENAME TO old, or IMPORT TABLESPACE'", None),
+        ("ALTER TABLE events ADD a INT /* RENAME TO old */", None),
+        ("ALTER TABLE events ADD `rename to old` INT", None),
+        ("RENAME TABLE a TO b /* , events TO old */", None),
+        ("SET STATEMENT lock_wait_timeout=1 FOR RENAME TABLE events TO old", "renamed"),
     ],
 )
 def test_changes_after_which_rows_are_missing_in_the_log(statement: str, why: str | None) -> None:
-    found = unlogged_change(statement, "shop", _OURS)
+    found = unlogged_change(normal_form(statement), "shop", _OURS)
     assert found is None if why is None else why in (found or "")
 
 
@@ -78,6 +88,8 @@ def test_changes_after_which_rows_are_missing_in_the_log(statement: str, why: st
         ("INSERT INTO t (a, b) VALUES (1, NOW()), (2, 'select f(1)')", True),
         ("/* app */ REPLACE t SET a = 1 -- f(1)", True),
         ("UPDATE t AS x SET a = COALESCE(a, 0) WHERE id IN (1, 2)", True),
+        ("SET STATEMENT binlog_format=STATEMENT FOR INSERT INTO t VALUES (1)", True),
+        ("INSERT INTO t VALUES ('it\\'s store(1)')", True),
         ("INSERT INTO t VALUES (store(1))", False),
         ("INSERT INTO t VALUES (`now`())", False),
         ("INSERT INTO t VALUES (shop . now())", False),
@@ -98,7 +110,7 @@ def test_changes_after_which_rows_are_missing_in_the_log(statement: str, why: st
     ],
 )
 def test_statements_that_use_only_their_table(statement: str, is_plain: bool) -> None:
-    assert plain_target(statement, "shop") == (("shop", "t") if is_plain else None)
+    assert plain_target(normal_form(statement), "shop") == (("shop", "t") if is_plain else None)
 
 
 @pytest.mark.parametrize(
@@ -111,4 +123,11 @@ def test_statements_that_use_only_their_table(statement: str, is_plain: bool) ->
     ],
 )
 def test_renamed_columns(statement: str, renamed: dict[str, str]) -> None:
-    assert renamed_columns(statement, "shop", _OURS) == renamed
+    assert renamed_columns(normal_form(statement), "shop", _OURS) == renamed
+
+
+def test_the_sessions_mode_decides_what_is_quoted() -> None:
+    ansi_quotes, no_backslash_escapes = 1 << 2, 1 << 20
+    assert unlogged_change(normal_form('RENAME TABLE "events" TO old', ansi_quotes), "shop", _OURS)
+    statement = "INSERT INTO t VALUES ('\\', store(1), '\\')"
+    assert plain_target(normal_form(statement, no_backslash_escapes), "shop") is None

@@ -4,10 +4,10 @@ import struct
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from io import SEEK_CUR
 
 from bridge.core.model.gtids import Gtid, SourceGtid
 from bridge.journals.mysql.binlog.events.compression import InflatedBody
+from bridge.journals.mysql.binlog.events.replaced_rows import UPDATE_ROWS, ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
     LoggedRow,
@@ -15,9 +15,9 @@ from bridge.journals.mysql.binlog.events.rows import (
     UnreadableError,
 )
 from bridge.journals.mysql.binlog.events.wire import WHOLE_BYTES, BinlogEvent
+from bridge.journals.mysql.binlog.stream.normal_form import CUT_OFF, normal_form
 from bridge.journals.mysql.binlog.stream.side_effects import SideEffect
 from bridge.journals.mysql.binlog.stream.statements import (
-    CUT_OFF,
     exchanged_rows,
     may_drop_triggers,
     renamed_columns,
@@ -47,13 +47,17 @@ _COMPRESSED_QUERY = 165
 _QUERIES = (_QUERY, _LOAD_DATA, _COMPRESSED_QUERY)
 _WRITE_ROWS = (23, 30, 166, 169)
 _BEGINS, _ENDS = (_MARIADB_GTID, _GTID), (_XID, _XA_PREPARE)
-_UPDATES_AND_DELETES = (24, 25, 31, 32, 39, 167, 168, 170, 171)
+_DELETE_ROWS, _PARTIAL_JSON_UPDATE = (25, 32, 168, 171), 39
 _HEARTBEATS = (27, 41)
 _STATEMENT_CONTEXT = (5, 13, 14, 17, 29, 160)
 _ABOUT_FILES = (3, 15, 35, 161, 163, 164)
-_HARMLESS = frozenset({*_UPDATES_AND_DELETES, *_HEARTBEATS, *_STATEMENT_CONTEXT, *_ABOUT_FILES})
+_HARMLESS = frozenset(
+    {*_DELETE_ROWS, _PARTIAL_JSON_UPDATE, *_HEARTBEATS, *_STATEMENT_CONTEXT, *_ABOUT_FILES}
+)
 
 _QUERY_HEADER = struct.Struct("<8xB2xH")
+_SQL_MODE = struct.Struct("<B4xBQ")
+"""The first two status variables of a statement, each after its code: flags, and `sql_mode`."""
 
 
 @dataclass(slots=True)
@@ -117,6 +121,7 @@ class Interpreter:
         decoder: without one, inserts have no rows.
         side_effect: takes a statement and its session's database, and returns how it may have
             inserted into the table. Without it, none is unreadable.
+        replaced: without it, no update is reported.
     """
 
     def __init__(
@@ -124,10 +129,12 @@ class Interpreter:
         table: tuple[str, str],
         decoder: RowDecoder | None = None,
         side_effect: Callable[[str, str], SideEffect | None] | None = None,
+        replaced: ReplacedRows | None = None,
     ) -> None:
         self.display_name = ".".join(table)
         self._decoder = decoder
         self._side_effect = side_effect
+        self._replaced = replaced
         self._table = table
         self._standalone = True  # no commit event follows
         self._xa_id = ""
@@ -143,6 +150,8 @@ class Interpreter:
         kind = event.kind
         if kind in _WRITE_ROWS:
             return self._inserts(event, with_rows=with_rows)
+        if kind in UPDATE_ROWS:
+            return self._updates(event)
         if kind in _BEGINS:
             return self._begins(event)
         if kind in _QUERIES:
@@ -178,6 +187,18 @@ class Interpreter:
         except UnreadableError as e:
             return InsertEntry([], e)
 
+    def _updates(self, event: BinlogEvent) -> InsertEntry | None:
+        """Return an entry for each update of the table, so that all streams count the same."""
+        description = self._descriptions.get(event.body.read(6))
+        if description is None:
+            return None
+        if self._replaced is None or not self._replaced.has_new_id(event, description):
+            return InsertEntry([])
+        how = f"a row got a new {self._replaced.id_column} in an update, as REPLACE logs it"
+        error = UnreadableError(f"journal {self.display_name}: {how}", code="log-unreadable")
+        prevention = "Let the application DELETE the old row and then INSERT, or use the trigger"
+        return InsertEntry([], error, SideEffect(how, stops=False, prevention=prevention))
+
     def _begins(self, event: BinlogEvent) -> BeginEntry:
         if event.kind == _MARIADB_GTID:
             number, domain, flags = struct.unpack("<QIB", event.body.read(13))
@@ -188,9 +209,10 @@ class Interpreter:
         committed_us = int.from_bytes(time, "little") & _COMMIT_TIME
         return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number), committed_us // 1000)
 
-    def _statement(self, text: str, schema: str) -> Entry | None:
-        if text == "BEGIN" or text.startswith("XA "):
-            return self._control(text)
+    def _statement(self, logged: str, schema: str, sql_mode: int) -> Entry | None:
+        if logged == "BEGIN" or logged.startswith("XA "):
+            return self._control(logged)
+        text = normal_form(logged, sql_mode)
         if why := unlogged_change(text, schema, self._table):
             what = f"journal {self.display_name} {why}"
             return self._unreadable(what, "check that `table` names the journal, and")
@@ -247,14 +269,18 @@ class Interpreter:
         return EndEntry(True, unreadable=error) if self._standalone else InsertEntry([], error)
 
 
-def _query(event: BinlogEvent) -> tuple[str, str]:
-    """Return the start of a statement, and the session's database."""
+def _query(event: BinlogEvent) -> tuple[str, str, int]:
+    """Return the start of a statement, and the session's database and `sql_mode`."""
     body, end = event.body, event.end
     schema_length, status_length = _QUERY_HEADER.unpack_from(body.read(event.post_header))
-    body.seek(status_length, SEEK_CUR)
+    status = body.read(status_length).ljust(_SQL_MODE.size, b"\xff")
+    flags_code, mode_code, sql_mode = _SQL_MODE.unpack_from(status)
+    if (flags_code, mode_code) != (0, 1):
+        sql_mode = 0
     schema = body.read(schema_length + 1)[:-1]
     if event.kind == _COMPRESSED_QUERY:
         body = inflated = InflatedBody(body.read, end - body.tell())
         end = inflated.end
     text = body.read(min(end - body.tell(), WHOLE_BYTES)).decode("utf-8", "replace")
-    return text + (CUT_OFF if body.tell() < end else ""), schema.decode("utf-8", "replace")
+    text += CUT_OFF if body.tell() < end else ""
+    return text, schema.decode("utf-8", "replace"), sql_mode

@@ -15,6 +15,7 @@ from bridge.core.model.positions import BinlogPosition, progress_key
 from bridge.core.model.restore_digests import KEPT_EVENTS
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import RowDecoder, copied_columns
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
 from bridge.journals.mysql.binlog.gtid_range import end_after
@@ -26,6 +27,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.log.silence import LogSilence
+from bridge.layouts import reference
 
 __all__ = ["LogReader", "open_log", "pending_rows"]
 
@@ -255,6 +257,8 @@ def open_log(
         table.layout, table.table, limits.event, charsets, names, is_mariadb=is_mariadb
     )
     log = ServerLog(session, url, (database, name), decoder, silence or LogSilence(), table.table)
+    if (event_id := table.layout.identity) and not reference(event_id).members:
+        log.replaced = ReplacedRows(event_id, charsets, is_mariadb=is_mariadb)
     skipped = skipped or SkippedEntries.stored(session, table)
     transactions = Transactions(log, table.row_maker, limits, skipped)
     decoder.later_renames = WeakMethod(transactions.later_renames)

@@ -35,12 +35,14 @@ class SideEffect(NamedTuple):
         if_dropped: it is harmless unless a later statement has dropped a trigger.
         is_remote: it writes to another database, and nothing points to the journal. Tools such as
             pt-table-checksum do that routinely, so it is only logged.
+        prevention: what avoids the next one.
     """
 
     how: str
     stops: bool
     if_dropped: bool = False
     is_remote: bool = False
+    prevention: str = "Sessions that write should use binlog_format = ROW"
 
 
 def side_effect(
@@ -54,6 +56,7 @@ def side_effect(
 
     Args:
         journal: database and name, as the server stores them.
+        statement: in its `normal_form`.
         schema: the database of the statement's session.
     """
     if rows := exchanged_rows(statement, schema, journal):

@@ -1,12 +1,15 @@
-"""Classify the SQL statements that the binary log holds as text, by their effect on a journal."""
+"""Classify the SQL statements that the binary log holds as text, by their effect on a journal.
+
+All functions take the `normal_form` of a statement.
+"""
 
 import re
 from collections.abc import Iterator
 
+from bridge.journals.mysql.binlog.stream.normal_form import CUT_OFF, unquoted
 from bridge.journals.mysql.db.table import quoted
 
 __all__ = [
-    "CUT_OFF",
     "exchanged_rows",
     "is_definition",
     "is_delete",
@@ -20,20 +23,15 @@ __all__ = [
     "writes",
 ]
 
-CUT_OFF = "\0…"
-"""Ends a statement of which only the start was read."""
-
-_BLANK = r"(?:\s|\(|/\*.*?\*/|--[^\n]*\n|#[^\n]*\n)*"
+_BLANK = r"[\s(]*"
 _FLAGS = re.IGNORECASE | re.DOTALL
 
 _SAVEPOINT = re.compile(r"SAVEPOINT\s+(.*)", _FLAGS)
 _UNDOES = re.compile(r"ROLLBACK\s+TO\s+(?:SAVEPOINT\s+)?(.*)", _FLAGS)
 
-_NAME = r"(?:`(?:[^`]|``)+`|[\w$]+)"
+_NAME = r"(?:`\w+`|[\w$]+)"
 _TABLE = rf"({_NAME}(?:\s*\.\s*{_NAME})?)"
-_WRITES = re.compile(
-    _BLANK + r"(?:INSERT|REPLACE|UPDATE|LOAD|SELECT|CALL|DO|WITH|SET\s+STATEMENT)\b", _FLAGS
-)
+_WRITES = re.compile(_BLANK + r"(?:INSERT|REPLACE|UPDATE|LOAD|SELECT|CALL|DO|WITH)\b", _FLAGS)
 _TARGET = re.compile(
     _BLANK + r"(?:INSERT|REPLACE|UPDATE|LOAD\b.*?\bINTO\s+TABLE)\s+"
     rf"(?:(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\s+)*{_TABLE}",
@@ -45,9 +43,8 @@ _DELETED = re.compile(
 _MORE_TABLES = re.compile(r"\A\s*[,.]|\bUSING\b", _FLAGS)  # of a DELETE
 _DEFINES = re.compile(_BLANK + r"(?:CREATE|ALTER|DROP|RENAME|TRUNCATE)\b", _FLAGS)
 _ONE_TABLE = re.compile(rf"\s+(?:(?:AS\s+)?{_NAME}\s+)?SET\b", _FLAGS)
-_QUOTED = re.compile(r"""(`[^`]*`|"[^"]*"|/\*M?!)|'[^']*'|/\*.*?\*/|(?:--\s|#)[^\n]*""", _FLAGS)
-_INDIRECT = re.compile(r"SELECT\b|\bTABLE\b|/\*|--|#", _FLAGS)
-_CALL = re.compile(r"""([\w$.`"]+)\s*\(""")
+_INDIRECT = re.compile(r"(?<![a-z_$])(?:SELECT|TABLE)\b", _FLAGS)
+_CALL = re.compile(r"([\w$.`]+)\s*\(")
 _QUALIFIER = re.compile(r"\.\s+")
 _BUILT_IN = re.compile(
     "VALUES?|IN|AND|OR|NOT|WHERE|WHEN|THEN|ELSE|IF|IFNULL|NULLIF|COALESCE|CAST|CONVERT|CONCAT"
@@ -105,8 +102,6 @@ def plain_target(statement: str, schema: str) -> tuple[str, str] | None:
     if target is None or statement.endswith(CUT_OFF):
         return None
     rest = statement[target.end() :]
-    if "\\'" not in rest and '\\"' not in rest:  # else `sql_mode` decides where a string ends
-        rest = _QUOTED.sub(lambda found: found[1] or " ", rest)
     is_update = re.match(_BLANK + "UPDATE", statement, _FLAGS)
     if _INDIRECT.search(rest) or (is_update and not _ONE_TABLE.match(rest)):
         return None
@@ -136,21 +131,20 @@ def renamed_columns(statement: str, schema: str, table: tuple[str, str]) -> dict
     altered = _ALTER.match(statement)
     if altered is None or _qualified(altered[1], schema) != table:
         return {}
-    clauses = _QUOTED.sub(lambda found: found[1] or " ", altered[2])
-    pairs = (filter(None, names) for names in _NEW_COLUMN.findall(clauses))
-    return {_qualified(old, "")[1].lower(): _qualified(new, "")[1].lower() for old, new in pairs}
+    pairs = (filter(None, names) for names in _NEW_COLUMN.findall(altered[2]))
+    return {unquoted(old).lower(): unquoted(new).lower() for old, new in pairs}
 
 
 def savepoint(statement: str) -> str | None:
     """Return the name of the savepoint that a statement sets, if it does."""
     found = _SAVEPOINT.match(statement)
-    return found[1] if found else None
+    return unquoted(found[1]) if found else None
 
 
 def rollback_target(statement: str) -> str | None:
     """Return the name of the savepoint that a statement rolls back to, if it does."""
     found = _UNDOES.match(statement)
-    return found[1] if found else None
+    return unquoted(found[1]) if found else None
 
 
 def unlogged_change(statement: str, schema: str, table: tuple[str, str]) -> str | None:
@@ -184,7 +178,7 @@ def exchanged_rows(statement: str, schema: str, table: tuple[str, str]) -> str |
     if _qualified(altered[1], schema) != table:
         return name
     partition = _EXCHANGE.search(altered[2])
-    return f"{name} PARTITION ({partition[1]})" if partition else None
+    return f"{name} PARTITION ({quoted(unquoted(partition[1]))})" if partition else None
 
 
 def _named(altered: re.Match[str], schema: str) -> set[tuple[str, str]]:
@@ -201,8 +195,5 @@ def _renames(statement: str, schema: str) -> Iterator[tuple[tuple[str, str], tup
 
 
 def _qualified(name: str, schema: str) -> tuple[str, str]:
-    parts = [
-        part[1:-1].replace("``", "`") if part.startswith("`") else part
-        for part in re.findall(_NAME, name)
-    ]
+    parts = list(map(unquoted, re.findall(_NAME, name)))
     return (schema, parts[0]) if len(parts) == 1 else (parts[0], parts[1])

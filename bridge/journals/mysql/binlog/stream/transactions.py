@@ -21,6 +21,7 @@ from bridge.core.model.losses import LossCause
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition
 from bridge.core.model.rows import JournalRow
+from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
     LoggedRow,
@@ -69,7 +70,7 @@ _LOOK_BACK = (100, 10_000, 1_000_000)
 _QUIET_S = 600.0
 _VERIFY = (
     "delete any rows that `bridge verify` lists as missing, insert them again, and run `bridge "
-    f"acknowledge {LossCause.STATEMENT.key}`. Sessions that write should use binlog_format = ROW"
+    f"acknowledge {LossCause.STATEMENT.key}`"
 )
 
 
@@ -83,13 +84,14 @@ class ServerLog:
     decoder: RowDecoder
     silence: LogSilence
     display_name: str
+    replaced: ReplacedRows | None = None
 
     def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
         """Open a stream. Unless it `decodes`, it shows only where the journal has rows."""
         interpreter = Interpreter(self.table)
         if decodes:
             effect_of = partial(side_effect, self.session, self.table)
-            interpreter = Interpreter(self.table, self.decoder, effect_of)
+            interpreter = Interpreter(self.table, self.decoder, effect_of, self.replaced)
         is_mariadb = self.session.is_mariadb
         return BinlogStream(
             self.url, interpreter, after, is_mariadb=is_mariadb, silence=self.silence
@@ -335,7 +337,8 @@ class Transactions:
                 _log.info("events_possibly_missed", **fields)
             else:
                 self.may_have_missed = True
-                report_loss(_log.warning, LossCause.STATEMENT, **fields, hint=_VERIFY)
+                hint = f"{_VERIFY}. {effect.prevention}"
+                report_loss(_log.warning, LossCause.STATEMENT, **fields, hint=hint)
 
     def _drops_follow(self, after: GtidState) -> bool:
         """Return whether the log after these GTIDs has a statement that may drop triggers."""

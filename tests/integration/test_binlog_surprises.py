@@ -1,0 +1,78 @@
+"""Rows that REPLACE writes, and tagged GTIDs, with the hints that the relay gives for them."""
+
+import re
+
+import pytest
+from ruamel.yaml import YAML
+
+from tests.integration.poller import PolledOutbox
+from tests.services.mysql import READABLE_LOG
+
+_REPLACE = "REPLACE INTO outbox (topic, message_key, body) VALUES (:topic, 'a', :body)"
+_MYSQL = [pytest.mark.stores]
+
+
+@pytest.mark.parametrize(
+    ("product", "settings"),
+    [
+        ("mariadb", {}),
+        pytest.param(
+            "mariadb",
+            {"log-bin-compress": "1", "log-bin-compress-min-len": "10"},
+            marks=pytest.mark.slow,
+        ),
+        pytest.param("mysql", {}, marks=_MYSQL),
+    ],
+)
+def test_a_replaced_row_is_reported_and_the_hint_publishes_it(
+    mysql_database, product, settings, tmp_path, kafka, app
+):
+    url = mysql_database(product, **READABLE_LOG, **settings)
+    outbox = PolledOutbox(tmp_path, url, kafka.bootstrap_servers, app)
+    outbox.sql("ALTER TABLE outbox ADD UNIQUE (message_key)")
+    outbox.configure_for(log=True)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.sql("UPDATE outbox SET created_at = '2020-01-01'")
+    assert "warning" not in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+
+    outbox.sql(_REPLACE, topic=outbox.topic, body='{"n": 1}')
+    log = outbox.bridge.end_of_run("relay", "--until-caught-up").err
+    assert "as REPLACE logs it" in log
+    assert outbox.verified()["missing"] == 1
+
+    outbox.sql("DELETE FROM outbox")
+    outbox.add("a")
+    outbox.drain()
+    outbox.bridge.call(*re.search(r"`bridge (acknowledge \w+)`", log)[1].split())
+    assert outbox.consumed() == {"a": [0, 1]}
+    assert "LOSS" not in outbox.bridge.call("status")
+
+
+@pytest.mark.stores
+@pytest.mark.parametrize("mysql_product", ["mysql"])
+def test_tagged_gtids_lead_to_the_trigger(private_mysql, tmp_path, kafka, app):
+    server = private_mysql(READABLE_LOG)
+    outbox = PolledOutbox(tmp_path, server.create_database(), kafka.bootstrap_servers, app)
+    outbox.configure_for(log=True)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    outbox.sql("SET gtid_next = 'AUTOMATIC:tool'", "CREATE DATABASE elsewhere")
+    outbox.add("a", "b")
+
+    proposal = outbox.bridge.call("discover", outbox.url, "--bootstrap-servers", outbox.servers)
+    [journal] = YAML(typ="safe").load(proposal)["journals"].values()
+    assert journal.get("ordering") != "binlog"
+
+    refused = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert "tagged GTIDs (tag tool)" in refused.err
+    hint = refused.err.rpartition("use the trigger")[2]
+    uninstall, *later = (command.split() for command in re.findall(r"`bridge (.+?)`", hint))
+    outbox.bridge.call(*uninstall)
+    outbox.configure_for(log=False)
+    for command in later:
+        outbox.bridge.call(*command, *["--yes"] * ("reanchor" in command))
+    outbox.add("a")
+    outbox.drain()
+    assert outbox.consumed() == outbox.written
