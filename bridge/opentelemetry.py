@@ -1,14 +1,15 @@
 """Trace appends and handlers, by OpenTelemetry's conventions for messaging."""
 
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from opentelemetry import context, propagate, trace
 from opentelemetry.instrumentation.instrumentor import BaseInstrumentor
+from opentelemetry.instrumentation.utils import suppress_instrumentation
 
 from bridge import __version__, span_hooks
 
@@ -19,6 +20,11 @@ if TYPE_CHECKING:  # `opentelemetry-instrument` imports this module into every p
 __all__ = ["BridgeInstrumentor"]
 
 _extract = partial(propagate.extract, context=context.Context())  # without the current span
+
+_GROUP = context.create_key("bridge-consumer-group")
+_IS_UNTRACED = context.create_key("bridge-untraced")
+
+_UNSAMPLED = trace.NonRecordingSpan(trace.SpanContext(trace_id=1, span_id=1, is_remote=False))
 
 
 class BridgeInstrumentor(BaseInstrumentor):
@@ -32,9 +38,11 @@ class BridgeInstrumentor(BaseInstrumentor):
         tracer = trace.get_tracer(__name__, __version__, options.get("tracer_provider"))
         span_hooks.append = partial(_append_span, tracer)
         span_hooks.process = partial(_process_span, tracer)
+        span_hooks.untraced, span_hooks.traced = _untraced, _traced
 
     def _uninstrument(self, **_: Any) -> None:
         span_hooks.append = span_hooks.process = span_hooks.no_span
+        span_hooks.untraced = span_hooks.traced = span_hooks.no_span
 
 
 class AutoInstrumentor(BridgeInstrumentor):
@@ -67,6 +75,33 @@ class _CurrentSpan(AbstractContextManager[None]):
         self.span.end()
 
 
+@contextmanager
+def _attached(attached: context.Context) -> Iterator[None]:
+    token = context.attach(attached)
+    try:
+        yield
+    finally:
+        context.detach(token)
+
+
+@contextmanager
+def _untraced(group: str | None = None) -> Iterator[None]:
+    """Suppress other instrumentations.
+
+    Several of them ignore that request. So the current span is also one that was not sampled, and
+    the SDK's default sampler drops its children.
+    """
+    quiet = trace.set_span_in_context(_UNSAMPLED, context.Context())
+    quiet = context.set_value(_GROUP, group, context.set_value(_IS_UNTRACED, True, quiet))
+    with _attached(quiet), suppress_instrumentation():
+        yield
+
+
+def _traced() -> AbstractContextManager[None]:
+    is_untraced = context.get_value(_IS_UNTRACED)
+    return _attached(context.Context()) if is_untraced else span_hooks.no_span()
+
+
 def _append_span(
     tracer: trace.Tracer, persistence_id: str, events: Sequence["EventFields"]
 ) -> AbstractContextManager[None]:
@@ -93,21 +128,28 @@ def _process_span(
     argument: "Event | list[Event] | None",
     is_no_failure: Callable[[BaseException], bool],
 ) -> AbstractContextManager[None]:
-    """Start a span that links to each event's context, and continues a single event's trace."""
+    """Start a span that links to each event's context.
+
+    It continues a single event's trace, and otherwise starts its own. The current span is never its
+    parent: that of a command or a server's start-up would last as long as the worker.
+    """
     if argument is None:  # `on_reset`
-        return span_hooks.no_span()
+        return _traced()
     events = argument if isinstance(argument, list) else [argument]
-    first, parent = events[0], None
+    first, parent = events[0], context.Context()
     attributes = _operation("process", "process") | {
         "messaging.destination.name": first.topic,
         "messaging.destination.partition.id": str(first.partition),
         "bridge.projection": projection,
     }
+    if group := context.get_value(_GROUP):
+        attributes["messaging.consumer.group.name"] = group
     is_batch = events is argument
     attributes |= {"messaging.batch.message_count": len(events)} if is_batch else _message(first)
-    links = [link for one in events for link in _link(_extract(one.metadata), _message(one))]
+    links = [link for event in events for link in _link(_extract(event.metadata), _message(event))]
     if links and len(events) == 1 and not first.replayed:
         parent = _extract(first.metadata)
+    if not context.get_value(_IS_UNTRACED):  # a test or a command calls the handler
         links += _link(context.get_current())
     name = f"process {first.topic}"
     span = tracer.start_span(name, parent, trace.SpanKind.CONSUMER, attributes, links)

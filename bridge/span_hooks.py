@@ -6,7 +6,7 @@ Patching `append` instead would miss the modules that have already imported it.
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 
-__all__ = ["append", "no_span", "process"]
+__all__ = ["append", "no_span", "process", "traced", "untraced"]
 
 
 def no_span(*_: object) -> AbstractContextManager[None]:
@@ -19,3 +19,10 @@ append: Callable[..., AbstractContextManager[None]] = no_span
 
 process: Callable[..., AbstractContextManager[None]] = no_span
 """Encloses one call of a projection's handler."""
+
+untraced: Callable[..., AbstractContextManager[None]] = no_span
+"""Encloses bridge's own polls and statements, of which other instrumentations must make no spans.
+Its optional argument is the consumer group, for the spans of the handlers that run inside."""
+
+traced: Callable[..., AbstractContextManager[None]] = no_span
+"""Encloses the application's code inside `untraced`, where that has no `process` span."""

@@ -6,6 +6,7 @@ from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from bridge import span_hooks
 from bridge.core.model.backoff import Backoff
 from bridge.errors import UnavailableError
 
@@ -49,7 +50,8 @@ class SharedPoll:
         """Return once the event is applied. Raises a poll's errors, except outages."""
         self._waiters[waiter] = applied = asyncio.get_running_loop().create_future()
         self._joined.set()
-        task = self._task = self._task or asyncio.create_task(self._run())
+        with span_hooks.untraced():  # a task keeps the context that it was created in
+            task = self._task = self._task or asyncio.create_task(self._run())
         try:
             await applied
         finally:

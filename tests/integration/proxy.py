@@ -87,6 +87,10 @@ class Proxy:
             self._commits_before = after_commits
             self._to_lose[api] = number
 
+    def advertise(self, other: "Proxy") -> None:
+        """Send the clients that bootstrap here to another proxy of the same broker."""
+        self._instead = other._instead
+
     def cut_connections(self) -> None:
         """Close the clients' connections, as a broker closes idle ones."""
         while self._links:

@@ -72,6 +72,8 @@ class SimConsumer:
         places: all partitions that the group may assign, in the coordinator's order.
     """
 
+    group, problem = "totals", None
+
     def __init__(
         self, group: Coordinator, places: Sequence[PartitionId], link: BrokerLink, owner: str
     ) -> None:

@@ -7,12 +7,14 @@ from functools import partial
 from typing import Any
 
 from aiokafka.abc import AbstractTokenProvider
+from aiokafka.consumer.fetcher import PartitionRecords
 from aiokafka.errors import (
     GroupAuthorizationFailedError,
     KafkaConnectionError,
     KafkaError,
     TopicAuthorizationFailedError,
 )
+from aiokafka.record.control_record import ABORT_MARKER, ControlRecord
 
 from bridge.config.security import MSK_IAM, KafkaSecurity
 from bridge.errors import BridgeError, ConfigError, UnavailableError
@@ -32,7 +34,13 @@ from bridge.kafka.client.oauth_tokens import (
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.tls import TLS_PROPERTIES, tls_context
 
-__all__ = ["SUPPORTED_PROPERTIES", "client_options", "connect", "translated_errors"]
+__all__ = [
+    "SUPPORTED_PROPERTIES",
+    "client_options",
+    "connect",
+    "tolerate_emptied_markers",
+    "translated_errors",
+]
 
 _RENAMED = {
     "client.id": "client_id",
@@ -121,6 +129,20 @@ async def connect(bootstrap: Coroutine[Any, Any, None], settings: KafkaSettings)
         raise outage(f"{doing}: {cause.what if cause else error}") from error
     if error is not None:
         raise error
+
+
+def tolerate_emptied_markers() -> None:
+    """Let all consumers of this process read past a transaction marker that compaction has emptied.
+
+    The log cleaner keeps a producer's last batch without its record (KAFKA-7467). Java's consumer
+    skips it. aiokafka raises an error at that offset, for ever, and offers no hook.
+    """
+
+    def is_abort_marker(_: object, batch: Any) -> bool:
+        marker = next(batch, None)
+        return marker is not None and ControlRecord.parse(marker.key) == ABORT_MARKER
+
+    PartitionRecords._contains_abort_marker = is_abort_marker
 
 
 @contextmanager

@@ -13,10 +13,17 @@ from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
 from aiokafka.errors import IllegalStateError, KafkaError, NoOffsetForPartitionError
 
 from bridge.envelope.inbound import InboundRecord
-from bridge.kafka.client.aiokafka_adapter import client_options, connect, translated_errors
+from bridge.errors import BridgeError
+from bridge.kafka.client.aiokafka_adapter import (
+    client_options,
+    connect,
+    tolerate_emptied_markers,
+    translated_errors,
+)
 from bridge.kafka.client.deadline import STOP_GRACE_S
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.read_watch import ReadWatch
 
 __all__ = ["GroupConsumer", "RebalanceListener", "client_options"]
 
@@ -63,7 +70,7 @@ class GroupConsumer:
 
     def __init__(self, settings: KafkaSettings, group: str, *, check_crcs: bool = True) -> None:
         self._settings = settings
-        self._group = group
+        self.group = group
         self._check_crcs = check_crcs
         self._properties = client_options(settings.properties, settings.bootstrap_servers)
         self._consumer: Any = None
@@ -71,17 +78,24 @@ class GroupConsumer:
         self._served: set[PartitionId] = set()
         self._offsets: Mapping[PartitionId, int] = {}
         self._mirrored: Mapping[PartitionId, int] = {}
-        self._mirroring: asyncio.Task[None] | None = None
+        self._watch: ReadWatch | None = None
+        self._tasks: list[asyncio.Task[None]] = []
         if "client.id" not in settings.properties:  # `bridge projection status` shows it
             self._properties["client_id"] = f"bridge-{socket.gethostname()}-{os.getpid()}"
 
+    @property
+    def problem(self) -> BridgeError | None:
+        """Why it cannot read, although its calls raise nothing; None if it can."""
+        return self._watch.problem if self._watch else None
+
     async def start(self, listener: RebalanceListener) -> None:
         """Connect."""
+        tolerate_emptied_markers()
         self._listener = _Rebalances(listener)
         # Created here, because the client is bound to the event loop that creates it.
         self._consumer = AIOKafkaConsumer(
             bootstrap_servers=self._settings.addresses,
-            group_id=self._group,
+            group_id=self.group,
             isolation_level="read_committed",
             enable_auto_commit=False,
             auto_offset_reset="none",
@@ -96,7 +110,8 @@ class GroupConsumer:
             **self._properties,
         )
         await connect(self._bootstrap(), self._settings)
-        self._mirroring = asyncio.create_task(self._keep_mirroring())
+        self._watch = ReadWatch(self._consumer, self._is_joining)
+        self._tasks = list(map(asyncio.create_task, (self._keep_mirroring(), self._watch.run())))
 
     async def _bootstrap(self) -> None:
         await self._consumer.start()
@@ -105,9 +120,10 @@ class GroupConsumer:
 
     async def stop(self) -> None:
         """Leave the group."""
-        if self._mirroring is not None:
-            self._mirroring.cancel()
-            await asyncio.wait({self._mirroring})
+        if self._tasks:
+            for task in self._tasks:
+                task.cancel()
+            await asyncio.wait(self._tasks)
             await self._commit_mirror()
         if self._consumer is not None:
             # If no broker responds, the session times out instead.
@@ -174,6 +190,9 @@ class GroupConsumer:
         """
         return self._listener is not None and self._listener.is_assigned
 
+    def _is_joining(self) -> bool:
+        return bool(self._consumer.subscription()) and not self._is_settled
+
     async def _keep_mirroring(self) -> None:
         while True:
             await asyncio.sleep(_MIRROR_EVERY_S)
@@ -194,6 +213,8 @@ class GroupConsumer:
         self, partitions: Collection[PartitionId], max_records: int, wait_ms: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         wanted = [TopicPartition(*tp) for tp in partitions]
+        if self._watch:
+            self._watch.requested(partitions)
         with translated_errors("fetching"), nullcontext() if wanted else self._paused():
             try:
                 found = await self._consumer.getmany(
@@ -204,6 +225,8 @@ class GroupConsumer:
                 # wait.
                 await asyncio.sleep(wait_ms / 1000)
                 return {}
+        if self._watch:
+            self._watch.served([(tp.topic, tp.partition) for tp in found])
         return {
             (tp.topic, tp.partition): list(map(_inbound, map(_FIELDS, records)))
             for tp, records in found.items()

@@ -11,6 +11,7 @@ from contextvars import ContextVar
 from time import monotonic
 from typing import Final, Self
 
+from bridge import span_hooks
 from bridge.errors import OperatorError
 from bridge.logs import get_logger
 from bridge.projections.handlers.causes import cause_of
@@ -37,7 +38,7 @@ class _Batch:
         self.is_dropped = False
 
     def run(self, scope: Callable[[], AbstractContextManager[object]]) -> None:
-        with scope():
+        with scope(), span_hooks.traced():
             while self.left and not self.is_dropped:
                 try:
                     self.left[0]()

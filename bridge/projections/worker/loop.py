@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import count
 
+from bridge import span_hooks
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.formats.decoder import PayloadDecoder
@@ -97,7 +98,8 @@ class Worker:
     @property
     def error(self) -> BridgeError | None:
         """Why it is not ready, such as a server's error that it is retrying."""
-        return self._error or self._applier.error or self._foreign_stores.error
+        errors = (self._error, self._applier.error, self._foreign_stores.error)
+        return next(filter(None, errors), self._consumer.problem)
 
     @property
     def health(self) -> ProjectionHealth:
@@ -129,6 +131,10 @@ class Worker:
         Raises:
             BridgeError: the projection has failed permanently.
         """
+        with span_hooks.untraced(self._consumer.group):
+            await self._run()
+
+    async def _run(self) -> None:
         # A new topic takes a moment to reach every broker's metadata, so do not warn yet.
         self._next_warning_s = now_s() + _TOPICS_EVERY_S
         is_open = False
@@ -219,7 +225,8 @@ class Worker:
             async with self._querying:
                 if self._stopping:
                     return False
-                with suppress(UnavailableError):  # the worker reports it, and retries
+                # The worker reports an outage, and retries.
+                with span_hooks.untraced(), suppress(UnavailableError):
                     if not await self._claimer.is_lagging(found, ends):
                         self._report_missing_topics()
                         return True
@@ -237,7 +244,8 @@ class Worker:
         found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
         ranges = await self._claimer.ranges(found.values())
         async with self._querying:
-            stored = {} if self._stopping else await self._store.stored(self._projection.name)
+            with span_hooks.untraced():
+                stored = {} if self._stopping else await self._store.stored(self._projection.name)
         return {
             tp: max(0, log.end - (stored[tp].next_offset if tp in stored else log.start))
             for tp, log in ranges.items()
@@ -248,7 +256,8 @@ class Worker:
         await self._ready.wait()
         async with self._querying:
             control = None if self._stopping else control_of(self._store)
-            waiting = await control.waiting(self._projection.name) if control else ()
+            with span_hooks.untraced():
+                waiting = await control.waiting(self._projection.name) if control else ()
         return sum(entity.events for entity in waiting)
 
     def _release(self) -> None:

@@ -8,6 +8,7 @@ from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.envelope.inbound import Event, InboundRecord
+from bridge.errors import BridgeError
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.group_consumer import RebalanceListener
@@ -43,6 +44,12 @@ class LogInspector(Protocol):
 
 class Consumer(Protocol):
     """A member of the projection's consumer group."""
+
+    group: str
+
+    @property
+    def problem(self) -> BridgeError | None:
+        """Why it cannot read, although its calls raise nothing; None if it can."""
 
     async def start(self, listener: RebalanceListener) -> None:
         """Connect."""
