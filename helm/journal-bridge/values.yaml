@@ -146,11 +146,13 @@ init:
 # The pod of `helm test`, which runs `journal-bridge check --connect`.
 test: {}
 
-# A Job that runs one command. It is not part of the release; render it for kubectl:
+# A Job that runs one command. Give it an id to keep it in Git, or render it for kubectl:
 #   helm template ... --set maintenance.args='cursors show' --show-only templates/maintenance.yaml
 maintenance:
   # Arguments of journal-bridge: a list, or a string that is split at spaces.
   args: []
+  # Ends the Job's name, and makes it part of the release. The command runs once for each id.
+  id: ""
   # The command's default journal, whose secrets the Job gets. Default: the only one.
   journal: ""
   # Adds the settings of `init`, and connects with the journal's `urlFile` there.

@@ -104,3 +104,16 @@ def test_only_the_pods_of_a_journal_get_its_secrets(tmp_path):
             else:
                 with pytest.raises(ConfigError, match="no URL"):
                     journal.read_url()
+
+
+def test_a_job_that_is_kept_in_git_runs_once_for_each_id():
+    def rendered(job_id, *flags):
+        values = {"maintenance": {"args": "cursors reanchor --yes", "id": job_id}}
+        return Release("strimzi", values, flags=[*ONLY_THE_JOB, *flags]).one("Job")
+
+    first = rendered("reanchor-1")
+    assert first["metadata"]["name"] == "shop-journal-bridge-maintenance-reanchor-1"
+    assert "ttlSecondsAfterFinished" not in first["spec"]
+    assert "helm.sh/hook" not in first["metadata"].get("annotations", {})
+    assert rendered("reanchor-1", "--is-upgrade") == first
+    assert rendered("reanchor-2")["metadata"]["name"] != first["metadata"]["name"]

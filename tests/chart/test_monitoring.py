@@ -71,7 +71,7 @@ def test_alerts_keep_their_content_and_get_labels_and_a_runbook_url(full):
     shipped = alerts(YAML(typ="safe").load(CHART / "files" / "alerts.yaml"))
     for alert in shipped:
         alert["expr"] = alert["expr"].replace('job="journal-bridge"', f'job="{JOB}"')
-        alert["labels"]["team"] = "shop"
+        alert["labels"] |= {"team": "shop", "namespace": JOB.split("/", maxsplit=1)[0]}
         url = f"https://git.example.com/journal-bridge/blob/main/{alert['annotations']['runbook']}"
         alert["annotations"]["runbook_url"] = url
     assert alerts(full.one("PrometheusRule")["spec"]) == shipped

@@ -172,6 +172,7 @@ def values_schema():
         test=section(**POD),
         maintenance=section(
             args={"type": ["string", "array"], "items": WORD},
+            id={"type": "string", "pattern": "^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$"},
             journal=WORD,
             asOwner=BOOLEAN,
             projection=WORD,

@@ -37,6 +37,7 @@ class Namespace:
 
     def shell(self, line):
         """Run a line of the manual from the project's root, in this namespace."""
+        line = line.replace("-f values.yaml", f"-f <(helm get values {RELEASE} -o yaml)")
         programs = (
             f'helm() {{ command {HELM} --namespace {self.name} "$@"; }}\n'
             f'kubectl() {{ command kubectl --namespace {self.name} "$@"; }}\n'

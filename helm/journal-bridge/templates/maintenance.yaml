@@ -1,8 +1,8 @@
-{{- /* Not part of the release: `helm template --show-only` renders it for kubectl. */}}
+{{- /* With an id it is part of the release. Otherwise `helm template --show-only` renders it for kubectl. */}}
 {{- $job := .Values.maintenance | default dict }}
 {{- if $job.args }}
-{{- if .Release.IsUpgrade }}
-{{- fail "maintenance.args would run again at later upgrades: remove it, and pass it to `helm template --show-only templates/maintenance.yaml`" }}
+{{- if and .Release.IsUpgrade (not $job.id) }}
+{{- fail "maintenance.args would run again at later upgrades: set maintenance.id too, or remove it and pass it to `helm template --show-only templates/maintenance.yaml`" }}
 {{- end }}
 {{- $args := $job.args }}
 {{- if kindIs "string" $args }}
@@ -38,7 +38,7 @@
 {{- end }}
 {{- $workload := dict "root" . "component" "maintenance" "journal" $journal "values" (append $inherited $job)
   "selector" dict "args" (toStrings $args) }}
-{{- $name := include "journal-bridge.objectName" (list . "maintenance") }}
+{{- $name := include "journal-bridge.objectName" (list . (join "-" (compact (list "maintenance" (toString ($job.id | default "")))))) }}
 {{- $metadata := include "journal-bridge.metadata" (list . $name (include "journal-bridge.selector" $workload | fromYaml)) }}
 # Its own copy of the configuration and the schemas, which may be newer than the release's.
 apiVersion: v1
@@ -62,7 +62,7 @@ spec:
   {{- with $job.activeDeadlineSeconds }}
   activeDeadlineSeconds: {{ int . }}
   {{- end }}
-  ttlSecondsAfterFinished: 86400
+  # No ttlSecondsAfterFinished: Argo CD and Flux would create the deleted Job again, and so repeat it.
   template:
     {{- include "journal-bridge.pod" $workload | nindent 4 }}
 {{- end }}

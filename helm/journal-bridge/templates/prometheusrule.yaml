@@ -10,7 +10,8 @@
 {{- range $rule := $group.rules }}
 {{- if $rule.alert }}
 {{- $known = append $known $rule.alert }}
-{{- $_ := set $rule "labels" (merge dict ($settings.alertLabels | default dict) ($rule.labels | default dict)) }}
+{{- /* The Prometheus Operator routes an AlertmanagerConfig by the namespace, which aggregation drops. */}}
+{{- $_ := set $rule "labels" (merge dict ($settings.alertLabels | default dict) ($rule.labels | default dict) (dict "namespace" $.Release.Namespace)) }}
 {{- with $settings.runbookBaseUrl }}
 {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" .) $rule.annotations.runbook) }}
 {{- end }}
