@@ -3,6 +3,8 @@
 import re
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 
 from django.apps import AppConfig, apps
@@ -11,10 +13,10 @@ from django.core.management import get_commands
 from django.db.models import signals
 
 from bridge.django import receivers
-from bridge.django.checks import check_databases
+from bridge.django.checks import check_databases, check_models_are_dumped
 from bridge.django.routing import PROJECTION, group_projection_models
 
-__all__ = ["BridgeAppConfig"]
+__all__ = ["BridgeAppConfig", "showing_models"]
 
 _EXTENDED_COMMANDS = (
     "bridge.django.management.commands.dumpdata",
@@ -27,7 +29,20 @@ _NEEDS_MODELS = re.compile(
 )
 """The modules that dump, empty or create tables. Django has no hook for some of them, such as the
 copy of a test database for `serialized_rollback`, so the caller's name decides.
+`check_models_are_dumped` fails if a release of Django has moved that code.
 """
+
+_is_showing: ContextVar[bool] = ContextVar("bridge_shows_models", default=False)
+
+
+@contextmanager
+def showing_models() -> Iterator[None]:
+    """Let every caller in the block see bridge's models, wherever Django has put its code."""
+    token = _is_showing.set(True)
+    try:
+        yield
+    finally:
+        _is_showing.reset(token)
 
 
 class BridgeAppConfig(AppConfig):
@@ -51,7 +66,7 @@ class BridgeAppConfig(AppConfig):
     ) -> Iterator[Any]:
         """Also serve `makemigrations`, which alone asks for swapped models."""
         caller = sys._getframe(1).f_globals.get("__name__", "")
-        is_shown = include_swapped or _NEEDS_MODELS.fullmatch(caller)
+        is_shown = include_swapped or _is_showing.get() or _NEEDS_MODELS.fullmatch(caller)
         return iter(self.hidden_models.values() if is_shown else ())
 
     def get_model(self, model_name: str, require_ready: bool = True) -> Any:
@@ -65,6 +80,7 @@ class BridgeAppConfig(AppConfig):
         for module in _EXTENDED_COMMANDS:
             get_commands()[module.rpartition(".")[2]] = self.name
         checks.register(check_databases, "bridge")
+        checks.register(check_models_are_dumped, "bridge")
         signals.pre_migrate.connect(receivers.create_tables_without_migrations, self)
         signals.post_migrate.connect(receivers.forget_witnesses_after_flush, self)
         for model in self.hidden_models.values():

@@ -1,19 +1,21 @@
-"""System checks of `DATABASES`. They open no connection.
+"""System checks. They open no connection.
 
-All are warnings, because a project may never use bridge with the database in question.
+Those of `DATABASES` are warnings, because a project may never use bridge with that database.
 """
 
 from collections.abc import Iterator
 from importlib.util import find_spec
 from typing import Any
 
-from django.core import checks
+import django
+from django.apps import apps
+from django.core import checks, serializers
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 
 from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
 
-__all__ = ["check_databases"]
+__all__ = ["check_databases", "check_models_are_dumped"]
 
 _DRIVERS = {
     "postgresql": ("postgres", "psycopg 3", ["psycopg"]),
@@ -32,6 +34,14 @@ def check_databases(**_: object) -> list[checks.CheckMessage]:
         if is_routed_to(alias, JOURNAL) or is_routed_to(alias, PROJECTION)
         for code, problem, hint in _problems(alias)
     ]
+
+
+def check_models_are_dumped(**_: object) -> list[checks.CheckMessage]:
+    """Check that Django's own code still finds the models that the app hides from other code."""
+    if serializers.sort_dependencies([(apps.get_app_config("bridge"), None)], allow_cycles=True):
+        return []
+    problem = f"Django {django.get_version()} would leave bridge's tables out of its dumps."
+    return [checks.Error(problem, "Upgrade journal-bridge, or use Django 5.2.", id="bridge.E001")]
 
 
 def _problems(alias: str) -> Iterator[tuple[str, str, str]]:

@@ -1,7 +1,10 @@
 """Only dumps, `flush` and migrations see bridge's models, and the ORM deletes no event."""
 
+import re
+
 import pytest
 from django.apps import apps
+from django.core import checks
 from django.core.management import call_command, load_command_class
 from django.db import connection, transaction
 from django.db.models import ProtectedError
@@ -53,3 +56,11 @@ def test_deleting_is_refused():
         with pytest.raises(ProtectedError, match="DELETE FROM bridge_events"):
             events.delete()
     assert Journal.objects.count() == 1
+
+
+def test_a_django_that_has_moved_its_code_fails_a_check_and_still_dumps(monkeypatch, capsys):
+    assert "bridge.E001" not in [message.id for message in checks.run_checks()]
+    monkeypatch.setattr("bridge.django.apps._NEEDS_MODELS", re.compile(r"django\.elsewhere"))
+    assert "bridge.E001" in [message.id for message in checks.run_checks()]
+    call_command("dumpdata", skip_checks=True)
+    assert "bridge.journal" in capsys.readouterr().out
