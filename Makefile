@@ -10,10 +10,10 @@ PYTHON ?= $(shell for python in /usr/bin/python3 python3 python3.13 python3.12 p
 
 # Installs "$$@" where that can be done, else says what is missing.
 INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
-  && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$$@"; \
+  && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends --no-upgrade "$$@"; \
   else echo "missing, please install: $$*" >&2; fi
 
-.PHONY: setup python packages upgrade demo quickstart docs lint compiled prepared \
+.PHONY: setup python java servers packages upgrade demo quickstart docs lint compiled prepared \
   test-fast test test-extended test-stores test-full test-failover test-versions test-consumers test-mysqlclient \
   test-newest-python simulate chaos soak benchmark
 
@@ -24,17 +24,26 @@ setup: python
 python:
 	@[ -n "$(PYTHON)" ] || { set -- python3 python3-venv; $(INSTALL); }
 
-# The test servers: PostgreSQL, PgBouncer, MariaDB, Java with Maven for Kafka, and Chromium; also pg_repack and
-# Percona's toolkit. Only what is missing, only as root.
-# Services that the packages start are not used: each run starts its own servers.
-packages:
+# The next three install only what is missing, and only as root. Services that the packages start are not used:
+# each run starts its own servers.
+
+# Kafka runs from its jars, which Maven fetches.
+java:
+	@command -v java >/dev/null || set -- default-jre-headless; \
+	command -v mvn >/dev/null || set -- "$$@" maven; \
+	[ $$# = 0 ] || { $(INSTALL); }
+
+# What `make test` uses.
+servers: java
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || set -- postgresql; \
 	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || set -- "$$@" mariadb-server; \
-	PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || set -- "$$@" pgbouncer; \
-	command -v pt-table-checksum >/dev/null || set -- "$$@" percona-toolkit; \
-	command -v java >/dev/null || set -- "$$@" default-jre-headless; \
-	command -v mvn >/dev/null || set -- "$$@" maven; \
 	command -v curl >/dev/null || set -- "$$@" curl; \
+	[ $$# = 0 ] || { $(INSTALL); }
+
+# What the other tiers add: PgBouncer, Percona's toolkit, Chromium and pg_repack.
+packages: servers
+	@PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || set -- pgbouncer; \
+	command -v pt-table-checksum >/dev/null || set -- "$$@" percona-toolkit; \
 	command -v chromium >/dev/null || set -- "$$@" chromium; \
 	[ $$# = 0 ] || { $(INSTALL); }
 	@command -v pg_repack >/dev/null \
@@ -70,7 +79,8 @@ demo: $(VENV)/.runnable
 	$(BIN)/bridge demo
 
 # Runs the main commands once, on a SQLite journal and a temporary broker.
-quickstart: setup
+quickstart: python
+	@$(MAKE) --no-print-directory -j2 java $(VENV)/.ready
 	$(BIN)/python -m examples.quickstart
 
 # The tools of the site alone. It reads the package's source, and does not import it.
@@ -102,7 +112,7 @@ compiled: $(VENV)/.ready
 
 # In parallel: installing and checking keep only one core busy.
 prepared: python
-	@$(MAKE) --no-print-directory -j3 packages lint compiled
+	@$(MAKE) --no-print-directory -j3 servers lint compiled
 
 # Properties get the same examples each time, and commands are forked (tests/hostile/launching.py);
 # `test-full` draws new examples, and starts an interpreter for each command.
@@ -133,7 +143,7 @@ test-stores: setup
 	@$(MAKE) --no-print-directory compiled
 	$(EVERYDAY) -m 'stores and not slow'
 
-test-full: prepared
+test-full: setup prepared
 	$(PYTEST) $(TESTS)
 
 # Changes the primary under load, with real Patroni and with MySQL replicas; prints the longest pauses.

@@ -23,7 +23,14 @@ from tests.services.mysql_local import mariadb_settings
 from tests.services.ports import reserve_port
 from tests.services.postgres import PostgresServer, postgres_settings
 
-__all__ = ["docker_answers", "docker_kafka", "docker_mariadb", "docker_postgres"]
+__all__ = [
+    "docker_answers",
+    "docker_kafka",
+    "docker_mariadb",
+    "docker_postgres",
+    "kafka_variables",
+    "postgres_options",
+]
 
 _DOCKER_SOCKET = "/var/run/docker.sock"
 _POSTGRES_IMAGE = "postgres:17"
@@ -113,11 +120,20 @@ class _ContainerRunner:
         return str(self._engine.logs(tail=40).decode(errors="replace"))
 
 
+def postgres_options(port: int, settings: Mapping[str, str] | None = None) -> list[str]:
+    """The arguments of `postgres` in its container.
+
+    The image first starts a server without TCP, and reaches it through the default Unix socket.
+    """
+    lines = postgres_settings(port, settings)
+    del lines["unix_socket_directories"]
+    return [word for key, value in lines.items() for word in ("-c", f"{key}={value}")]
+
+
 def docker_postgres(settings: Mapping[str, str] | None = None) -> PostgresServer:
     """A started server in a container."""
     port = reserve_port()
-    lines = postgres_settings(port.number, settings)
-    command = ["postgres", *(word for k, v in lines.items() for word in ("-c", f"{k}={v}"))]
+    command = ["postgres", *postgres_options(port.number, settings)]
     runner = _ContainerRunner(_POSTGRES_IMAGE, {"POSTGRES_HOST_AUTH_METHOD": "trust"}, command)
     server = PostgresServer(f"postgresql://postgres@127.0.0.1:{port.number}", runner, port)
     server.start()
@@ -137,10 +153,11 @@ def docker_mariadb(settings: Mapping[str, str] | None = None) -> MysqlServer:
 def docker_kafka(nodes: int = 1, settings: Mapping[str, str] | None = None) -> KafkaBroker:
     """A started cluster, one container a node."""
     ports = [NodePorts() for _ in range(nodes)]
-    cluster = {"CLUSTER_ID": urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")}
+    # Kafka's tools would take an id that starts with "-" for an option.
+    cluster = {"CLUSTER_ID": urlsafe_b64encode(b"\0" + uuid.uuid4().bytes[1:]).decode().rstrip("=")}
     runners = [
         _ContainerRunner(
-            _KAFKA_IMAGE, cluster | _as_env(kafka_properties(n, ports, settings)), None
+            _KAFKA_IMAGE, cluster | kafka_variables(kafka_properties(n, ports, settings)), None
         )
         for n in range(1, nodes + 1)
     ]
@@ -149,5 +166,7 @@ def docker_kafka(nodes: int = 1, settings: Mapping[str, str] | None = None) -> K
     return broker
 
 
-def _as_env(properties: Mapping[str, str]) -> dict[str, str]:
-    return {f"KAFKA_{key.upper().replace('.', '_')}": value for key, value in properties.items()}
+def kafka_variables(properties: Mapping[str, str]) -> dict[str, str]:
+    """The variables from which the image writes these properties."""
+    escapes = str.maketrans({".": "_", "_": "__", "-": "___"})
+    return {f"KAFKA_{key.upper().translate(escapes)}": value for key, value in properties.items()}
