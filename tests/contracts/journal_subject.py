@@ -186,7 +186,8 @@ class Reading:
     def page(self, *, settle: bool = False) -> Page:
         """Read one page and persist the position after it."""
         page = self.journal.read(self.cursor.position, settle=settle)
-        self._subject.moved(page.heads)
+        if page.heads:
+            self._subject.moved(page.heads)
         self._subject.published(page.rows)
         self.keep(page.end)
         if page.rows or settle:
