@@ -6,7 +6,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from tests.integration.poller import PolledOutbox
-from tests.services.mysql import READABLE_LOG
+from tests.services.mysql import READABLE_LOG, database_of
 
 _REPLACE = "REPLACE INTO outbox (topic, message_key, body) VALUES (:topic, 'a', :body)"
 _MYSQL = [pytest.mark.stores]
@@ -61,7 +61,14 @@ def test_tagged_gtids_lead_to_the_trigger(private_mysql, tmp_path, kafka, app):
     outbox.sql("SET gtid_next = 'AUTOMATIC:tool'", "CREATE DATABASE elsewhere")
     outbox.add("a", "b")
 
-    proposal = outbox.bridge.call("discover", outbox.url, "--bootstrap-servers", outbox.servers)
+    # This user may read the log, but may not create a trigger yet.
+    outbox.sql(
+        "CREATE USER shop",
+        f"GRANT ALL ON {database_of(outbox.url)}.* TO shop",
+        "GRANT PROCESS, REPLICATION SLAVE, REPLICATION CLIENT, XA_RECOVER_ADMIN ON *.* TO shop",
+    )
+    url = outbox.url.replace("root@", "shop@")
+    proposal = outbox.bridge.call("discover", url, "--bootstrap-servers", outbox.servers)
     [journal] = YAML(typ="safe").load(proposal)["journals"].values()
     assert journal.get("ordering") != "binlog"
 
@@ -69,8 +76,9 @@ def test_tagged_gtids_lead_to_the_trigger(private_mysql, tmp_path, kafka, app):
     assert "tagged GTIDs (tag tool)" in refused.err
     hint = refused.err.rpartition("use the trigger")[2]
     uninstall, *later = (command.split() for command in re.findall(r"`bridge (.+?)`", hint))
+    server.run("SET GLOBAL " + re.search(r"set (\w+ = ON)", hint)[1])
     outbox.bridge.call(*uninstall)
-    outbox.configure_for(log=False)
+    outbox.configure_for(log=False, url=url)
     for command in later:
         outbox.bridge.call(*command, *["--yes"] * ("reanchor" in command))
     outbox.add("a")

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from itertools import starmap
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -269,7 +270,7 @@ class DatabaseSurvey:
             driver: Any = conn.connection.driver_connection
             names = {"schema": facts.schema, "table": facts.name}
             found = self._rows(conn, "obstacles", announced_pid=driver.info.backend_pid, **names)
-            return list(map(Obstacle._make, found))
+            return list(starmap(Obstacle, found))
 
     def _mysql_obstacles(self, conn: Connection, facts: TableFacts) -> Iterator[Obstacle]:
         account, database, engine = self._rows(conn, "session", table=facts.name)[0]
@@ -282,7 +283,7 @@ class DatabaseSurvey:
             if settings.get(name, needed) != needed:  # some exist in only one of the products
                 yield Obstacle("log", False, f"set {name} = {needed}{_STEPS.get(name, '')}")
         if "gtid_executed" in settings and gtid_tag(self._rows(conn, "executed_gtids")[0][0]):
-            yield Obstacle("log", False, "use a server without tagged GTIDs")
+            yield Obstacle("log", False, "use a server without tagged GTIDs", is_permanent=True)
         held: set[str] = set()
         held_globally: set[str] = set()
         for (line,) in conn.exec_driver_sql("SHOW GRANTS"):

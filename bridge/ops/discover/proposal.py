@@ -148,7 +148,7 @@ def propose(
             best = min(options, key=_effort)
             for_log = [one for one in options[0].required if one not in best.required]
             for_trigger = (
-                options[-1].required if _effort(best)[1] and best is not options[-1] else ()
+                options[-1].required if _changes_server(best) and best is not options[-1] else ()
             )
             return replace(best, for_log=for_log, for_trigger=for_trigger)
     hint = "name another table with --table, or write `columns` by hand"
@@ -194,10 +194,15 @@ def _journal_keys(
     return journal | {name: section for name, section in sections.items() if section}
 
 
-def _effort(option: Proposal) -> tuple[bool, bool]:
-    """Prefer what works now, and then grants to changes of the server."""
-    own = (one for one in option.required if one.blocks != "all")
-    return bool(option.required), any(not one.is_grant for one in own)
+def _effort(option: Proposal) -> tuple[bool, bool, bool]:
+    """Prefer what can work, then what works now, and then grants to changes of the server."""
+    is_impossible = any(obstacle.is_permanent for obstacle in option.required)
+    return is_impossible, bool(option.required), _changes_server(option)
+
+
+def _changes_server(option: Proposal) -> bool:
+    own = (obstacle for obstacle in option.required if obstacle.blocks != "all")
+    return any(not obstacle.is_grant for obstacle in own)
 
 
 def _options(

@@ -77,11 +77,13 @@ class Obstacle(NamedTuple):
     Attributes:
         blocks: ``log`` is the orderings wal and binlog; ``pattern``, many tables in one journal.
         remedy: a statement if `is_grant`, else advice.
+        is_permanent: nothing on this server removes it.
     """
 
     blocks: Literal["all", "log", "trigger", "pattern"]
     is_grant: bool
     remedy: str
+    is_permanent: bool = False
 
 
 def key_text(value: object) -> str:

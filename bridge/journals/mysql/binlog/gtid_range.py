@@ -119,10 +119,11 @@ def _extent(session: MysqlSession) -> tuple[GtidState, GtidState]:
     if tag := gtid_tag(logged):
         raise SetupError(
             f"the server has tagged GTIDs (tag {tag}), by which its binary log cannot be read",
-            "use the trigger: stop the writers and the relays, and run `bridge uninstall "
-            "--drop-events`. Remove `ordering` from the journal, and run `bridge init`. If a relay "
-            "has run before, then run `bridge cursors reanchor --drop-events`, which publishes the "
-            "rows that the table still has",
+            "use the trigger. As an administrator, set log_bin_trust_function_creators = ON. Stop "
+            "the writers and the relays, and run `bridge uninstall --drop-events`. Remove "
+            "`ordering` from the journal, and run `bridge init`, with --relay-role if the relay "
+            "has its own user. If a relay has run before, then run `bridge cursors reanchor "
+            "--drop-events`, which publishes the rows that the table still has",
             code="database-settings",
         )
     return GtidState.parse(logged), GtidState.parse(purged)
