@@ -12,7 +12,9 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
+from starlette.types import ASGIApp, Receive, Scope, Send
 
+from bridge import span_hooks
 from bridge.errors import ConfigError
 from bridge.service.health import Health, Monitor, error_json
 from bridge.service.page import render_page, stylesheet
@@ -38,7 +40,7 @@ def serving(monitor: Monitor, host: str, port: int) -> Iterator[None]:
         ConfigError: the port cannot be opened.
     """
     config = uvicorn.Config(
-        _application(monitor),
+        _untraced(_application(monitor)),
         loop="asyncio",
         http="h11",
         ws="none",
@@ -75,6 +77,16 @@ def _listen(host: str, port: int) -> socket.socket:
             "with BRIDGE_SERVICE__PORT",
             code="service-port",
         ) from error
+
+
+def _untraced(application: ASGIApp) -> ASGIApp:
+    """Probes and scrapes are polls too, of which Starlette's instrumentation would make spans."""
+
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        with span_hooks.untraced():
+            await application(scope, receive, send)
+
+    return serve
 
 
 def _application(monitor: Monitor) -> Starlette:

@@ -11,6 +11,7 @@ from bridge.service.metrics import new_registry
 from bridge.service.server import serving
 from tests.service.port import request
 from tests.services.ports import reserve_port
+from tests.tracing.recording import recorded_spans
 
 
 @pytest.fixture
@@ -68,3 +69,11 @@ def test_a_port_in_use_is_named(monitor):
         ):
             pass
     assert raised.value.code == "service-port"
+
+
+def test_probes_leave_no_spans(monitor, port):
+    with recorded_spans() as spans:
+        monitor.stuck = spans.work
+        assert request(port, "/livez").status == 200
+        spans.work()
+    assert len(spans.named("work")) == 1
