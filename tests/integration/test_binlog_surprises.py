@@ -68,8 +68,8 @@ def test_tagged_gtids_lead_to_the_trigger(private_mysql, tmp_path, kafka, app):
         "GRANT PROCESS, REPLICATION SLAVE, REPLICATION CLIENT, XA_RECOVER_ADMIN ON *.* TO shop",
     )
     url = outbox.url.replace("root@", "shop@")
-    proposal = outbox.bridge.call("discover", url, "--bootstrap-servers", outbox.servers)
-    [journal] = YAML(typ="safe").load(proposal)["journals"].values()
+    proposal = outbox.bridge.end_of_call("discover", url, "--bootstrap-servers", outbox.servers)
+    [journal] = YAML(typ="safe").load(proposal.out)["journals"].values()
     assert journal.get("ordering") != "binlog"
 
     refused = outbox.bridge.end_of_run("relay", "--until-caught-up")
