@@ -22,6 +22,7 @@ from bridge.kafka.consume.membership import (
 from bridge.kafka.state.cursors import StableCursorStore
 from bridge.relay.clean_up_proof import ProofReader
 from bridge.relay.outages import OutageClassifier
+from bridge.relay.process.clean_up.cleaner import TableCleaner
 from bridge.relay.process.instance import (
     Gate,
     InstanceSettings,
@@ -30,7 +31,6 @@ from bridge.relay.process.instance import (
 )
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
 from bridge.relay.process.purger_thread import Purgers
-from bridge.relay.process.table_cleaner import TableCleaner
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime, ThreadRuntime

@@ -6,8 +6,8 @@ from bridge.config import load_config
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.clean_up_proof import ProofReader
+from bridge.relay.process.clean_up.cleaner import TableCleaner
 from bridge.relay.process.outbox_purger import published_by_all
-from bridge.relay.process.table_cleaner import TableCleaner
 from bridge.relay.shard.runtime import ThreadRuntime
 from tests.waiting import wait_until
 

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 from sqlalchemy import make_url, text
 
-from bridge.relay.process import table_cleaner
+from bridge.relay.process.clean_up import schedule
 from tests.integration.cleaning import clean_up, cleaner_of, left_by_clean_up, table_of
 from tests.integration.log_bypass import bypass_the_log, prepare_bypass
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
@@ -98,7 +98,7 @@ def _entries(outbox):
 
 
 def test_a_row_that_has_bypassed_the_log_stays_and_is_reported(outbox, monkeypatch):
-    monkeypatch.setattr(table_cleaner, "ORPHANS_PERIOD_MS", 0)
+    monkeypatch.setattr(schedule, "ORPHANS_PERIOD_MS", 0)
     prepare_bypass(outbox)
     outbox.add("backfill")
     outbox.configure_for(log=True, delete_after_ms=0)

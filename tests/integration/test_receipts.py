@@ -12,7 +12,7 @@ from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.ops.context import JournalContext
-from bridge.relay.process.table_cleaner import DELETED_ROWS
+from bridge.relay.process.clean_up.schedule import DELETED_ROWS
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import cleaner_of, left_by_clean_up, table_of
 from tests.integration.outbox_stage import OutboxStage

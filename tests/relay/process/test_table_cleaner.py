@@ -19,8 +19,9 @@ from bridge.core.model.limits import stand_in_id
 from bridge.core.model.positions import WalPosition
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox_table import REPORT_KEY, RowRefusedError
-from bridge.relay.process import table_cleaner
-from bridge.relay.process.table_cleaner import ORPHANS_PERIOD_MS, RETRY_MS, TableCleaner
+from bridge.relay.process.clean_up import decisions, schedule
+from bridge.relay.process.clean_up.cleaner import TableCleaner
+from bridge.relay.process.clean_up.schedule import ORPHANS_PERIOD_MS, RETRY_MS
 from bridge.relay.shard.runtime import ThreadRuntime
 from tests.logs.capture import capture_logs
 
@@ -232,16 +233,16 @@ def test_a_locked_row_keeps_only_itself_and_raises_no_warning():
 
 
 def test_a_full_listing_whose_rows_a_trigger_keeps_in_silence_is_followed_by_a_pause(monkeypatch):
-    monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 2)
+    monkeypatch.setattr(decisions, "LISTED_ROWS", 2)
     stage = _Stage([_row(n) for n in range(1, 4)])
     stage.table.delete = lambda _: 0
     stage.cleaner.step()
-    assert stage.cleaner.step() == table_cleaner.PERIOD_MS
+    assert stage.cleaner.step() == schedule.PERIOD_MS
 
 
 @pytest.mark.parametrize("why", ["unproven", "filtered", "refused"])
 def test_kept_rows_do_not_fill_the_listing(monkeypatch, why):
-    monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 10)
+    monkeypatch.setattr(decisions, "LISTED_ROWS", 10)
     fields = {"unproven": {"numbers": ()}, "filtered": {"tags": ()}, "refused": {}}[why]
     kept = range(1, 96)
     stage = _Stage([*(_row(n, **fields) for n in kept), *map(_row, range(100, 125))])
@@ -302,7 +303,7 @@ def test_it_gives_way_to_a_backlog_but_not_for_ever(backlog_ms, rested_ms):
 
 @pytest.mark.parametrize(("rows", "requests"), [(2, 0), (3, 2)])
 def test_idle_cursors_are_hurried_only_for_many_rows(monkeypatch, rows, requests):
-    monkeypatch.setattr(table_cleaner, "_HURRIED_ROWS", 3)
+    monkeypatch.setattr(schedule, "_HURRIED_ROWS", 3)
     made = []
     stage = _Stage([_row(n) for n in range(1, rows + 1)], request_commits=lambda: made.append(1))
     stage.table.lsn = 5
@@ -310,17 +311,17 @@ def test_idle_cursors_are_hurried_only_for_many_rows(monkeypatch, rows, requests
 
 
 def test_idle_cursors_are_hurried_for_the_last_rows_of_a_backlog(monkeypatch):
-    monkeypatch.setattr(table_cleaner, "LISTED_ROWS", 2)
+    monkeypatch.setattr(decisions, "LISTED_ROWS", 2)
     made = []
     stage = _Stage([_row(1), _row(2), _row(3)], request_commits=lambda: made.append(1))
     assert (stage.rounds(2), len(made)) == ([], 1)
 
 
 def test_cursors_that_stand_still_are_read_ever_less_often(monkeypatch):
-    monkeypatch.setattr(table_cleaner, "_HURRIED_ROWS", 1)
+    monkeypatch.setattr(schedule, "_HURRIED_ROWS", 1)
     stage, pauses = _Stage([_row(1)]), []
     stage.table.lsn = 5
     for _ in range(40):
         pauses.append(stage.cleaner.step())
         stage.clock.now_ms += pauses[-1]
-    assert (pauses[0], pauses[-1]) == (100, table_cleaner.POLL_MS)
+    assert (pauses[0], pauses[-1]) == (100, schedule.POLL_MS)
