@@ -331,9 +331,11 @@ class KafkaShardFactory:
         if self._heads is not None and clients.heads is not None:
             heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
         facts = self._brokers.topics.facts
-        recovery = TransactionRecovery(publisher, cursors, tails, facts, scope, runtime)
-        if receipts is not None:
-            recovery.writer.before_commit = receipts.await_stored
+        # No cursor may pass an event whose receipt is not stored yet (decision 142).
+        before_commit = None if receipts is None else receipts.await_stored
+        recovery = TransactionRecovery(
+            publisher, cursors, tails, facts, scope, runtime, before_commit
+        )
         return ShardPublisher(
             publisher,
             recovery,

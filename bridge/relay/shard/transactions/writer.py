@@ -26,7 +26,9 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.relay.shard.ports import PartitionTails, Publisher
 from bridge.relay.shard.transactions.stale_reads import StaleReadGuard
 
-__all__ = ["TransactionWriter"]
+__all__ = ["BeforeCommit", "TransactionWriter"]
+
+BeforeCommit = Callable[[Position], Failed | None]
 
 _Rows = tuple[Sequence[Targets], Sequence[tuple[OutboundRecord, ...]]]
 """The partitions and the records of each of some rows."""
@@ -37,20 +39,28 @@ class TransactionWriter:
 
     After a failure the producer is closed, and `TransactionRecovery` has to run again.
 
+    Args:
+        before_commit: gets the cursor's position once the brokers have all records. If it returns
+            a failure, the transaction is aborted. The receipts of the clean-up wait here.
+
     Attributes:
         transaction: the id of the next transaction, or of the open one.
         tracker: knows where the producer has written.
-        before_commit: gets the cursor's position once the brokers have all records; it can
-            abort the transaction.
     """
 
-    def __init__(self, publisher: Publisher, tails: PartitionTails, guard: StaleReadGuard) -> None:
+    def __init__(
+        self,
+        publisher: Publisher,
+        tails: PartitionTails,
+        guard: StaleReadGuard,
+        before_commit: BeforeCommit | None = None,
+    ) -> None:
+        self._before_commit = before_commit
         self._publisher = publisher
         self._tails = tails
         self._guard = guard
         self.transaction = ABORT_ONLY_ID
         self.tracker = ManifestTracker()
-        self.before_commit: Callable[[Position], Failed | None] = lambda _: None
         self._begun: set[PartitionId] = set()
         self._counts: Counter[PartitionId] = Counter()
         self._sent: list[_Rows] = []
@@ -110,7 +120,9 @@ class TransactionWriter:
             if min(offsets.values(), default=0) < 0:
                 error = outage("a broker has acknowledged records without naming their offset")
                 return Failed(Verdict.NEW_PRODUCER, error)
-            return self._guard.check(first_offsets) or self.before_commit(cursor.position)
+            if failed := self._guard.check(first_offsets):
+                return failed
+            return self._before_commit(cursor.position) if self._before_commit else None
 
         listed = manifest_header({**manifest, **(carried or {})}, id_.producer)
         own = [transaction_header(id_), listed, *headers]
