@@ -174,8 +174,8 @@ def watch_journal(
             stop.on_stop(_interrupt)
             name = state.journal(journal)
             if interval_s is None:
-                offers = state.config.journals[name].capabilities
-                needs_wal = offers.has_slot and not offers.numbers_events
+                settings = state.config.journals[name]
+                needs_wal = settings.capabilities.has_slot and not settings.is_outbox_from_log
                 interval_s = _SLOT_INTERVAL_S if needs_wal else _INTERVAL_S
             with VerifyWatcher(state.config, name, sample, view.step, keys_only=keys_only) as watch:
                 for found in _rounds(watch, interval_s, stop):

@@ -158,7 +158,7 @@ def _layout_problems(journal: Journal, layout: Layout) -> Iterator[Violation]:
         if not getattr(layout, key):
             yield ("columns", key), "is required for layout custom"
     yield from _reference_problems(journal, layout)
-    if layout.identity is None and journal.numbers_events:
+    if layout.identity is None and journal.is_outbox_from_log:
         what = f"is required: with ordering {journal.ordering}, only it identifies an event"
         yield ("columns", "event_id"), what
     elif layout.identity is None and layout.optional_key:

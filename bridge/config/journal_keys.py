@@ -23,7 +23,7 @@ from bridge.config.values import (
     WholeNumber,
 )
 from bridge.errors import ConfigError
-from bridge.layouts import Layout
+from bridge.layouts import Layout, is_outbox_from_log
 
 __all__ = ["JournalKeys", "Watermark", "canonical_url"]
 
@@ -170,16 +170,21 @@ class JournalKeys(Section):
         if self.records and self.records.is_shaped and not layout.is_own:
             parts = (*self.records.value.values(), *self.records.headers.values())
             layout = replace(layout, placed=placed_columns(parts, layout))
-        if self.numbers_events and layout.identity and layout.identity not in layout.headers:
+        if self.is_outbox_from_log and layout.identity and layout.identity not in layout.headers:
             # Only this header ties a record to its row.
             return replace(layout, headers=(*layout.headers, layout.identity))
         return layout
 
     @property
+    def is_outbox_from_log(self) -> bool:
+        """Whether this is the main set-up; see `bridge.layouts.is_outbox_from_log`."""
+        layout = layout_of(self.layout, self.columns)
+        return is_outbox_from_log(layout, reads_log=self.ordering in ("wal", "binlog"))
+
+    @property
     def numbers_events(self) -> bool:
-        """Whether events come from a log without sequence numbers, so that the relay counts."""
-        reads_log = self.ordering in ("wal", "binlog")
-        return reads_log and layout_of(self.layout, self.columns).sequence_nr is None
+        """An earlier name of `is_outbox_from_log`."""
+        return self.is_outbox_from_log
 
     @property
     def replaces_poller(self) -> bool:
@@ -194,7 +199,7 @@ class JournalKeys(Section):
     @property
     def has_many_tables(self) -> bool:
         """Whether `table` and `schema_name` are patterns, in which ``*`` matches anything."""
-        return self.numbers_events and "*" in f"{self.schema_name}{self.table}"
+        return self.is_outbox_from_log and "*" in f"{self.schema_name}{self.table}"
 
     @property
     def standbys(self) -> StandbyCount:

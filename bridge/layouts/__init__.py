@@ -11,6 +11,7 @@ from bridge.layouts.model import (
     TagTable,
     TimeFormat,
 )
+from bridge.layouts.outbox_from_log import is_outbox_from_log
 from bridge.layouts.references import Reference, reference
 
 __all__ = [
@@ -27,5 +28,6 @@ __all__ = [
     "TagTable",
     "Tags",
     "TimeFormat",
+    "is_outbox_from_log",
     "reference",
 ]

@@ -66,9 +66,7 @@ def planned_topics(config: Config, journal: str, tags: Iterable[str]) -> list[Pl
     names = topic_names(config, journal)
     routed = names.of_tags((*literal_tags(config, journal), *tags))
     owned = sorted(name for name in routed if not names.other_owner(name))
-    letters = defaults.dead_letter_settings(
-        copies=config.journals[journal].capabilities.numbers_events
-    )
+    letters = defaults.dead_letter_settings(copies=config.journals[journal].is_outbox_from_log)
     return [
         *(topic(name, count, defaults.compacted_settings) for name, count in compacted.items()),
         topic(dead_letter_topic_name(app, journal), defaults.partitions, letters),

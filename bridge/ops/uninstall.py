@@ -188,7 +188,7 @@ def _left_in_kafka(context: JournalContext, advice: str) -> list[str]:
 
 def _parked_events(context: JournalContext, count: int) -> str:
     source = "whose rows the journal still has"
-    if context.journal.capabilities.numbers_events:
+    if context.journal.is_outbox_from_log:
         source = "that have a complete copy there"
     return (
         f"{_events(count)} parked and not published; `bridge dlq list` shows them. Their dead "
@@ -221,7 +221,7 @@ def _describe(context: JournalContext, count: Callable[[JournalContext], int]) -
     journal = context.journal
     if not (total := count(context)):
         return None
-    if journal.ordering == "wal" and journal.numbers_events:  # the table was not searched
+    if journal.ordering == "wal" and journal.is_outbox_from_log:  # the table was not searched
         return f"{_events(total)} not known to be published, of which the table may have no row"
     deleted = count(_without_mark(context)) if journal.effective_layout.sent else total
     parts = [f"the only copy of {_events(deleted)} not known to be published"] if deleted else []

@@ -51,7 +51,7 @@ def doubtful_backfill_keys(config: Config, name: str) -> set[_Stream]:
 
     limits = config.relay.page_limits
     with closing(open_journal(config, name, limits, writes_checkpoint=False)) as reader:
-        if journal.capabilities.numbers_events:
+        if journal.is_outbox_from_log:
             rows = _listed_rows(reader)
         else:
             with closing(open_health(config, name)) as health:

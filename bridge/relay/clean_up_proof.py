@@ -33,7 +33,7 @@ _ALL_TAGS = TagFilter(include=("*",))
 
 def can_be_cleaned(journal: Journal) -> bool:
     """Return whether a journal could have ``delete_after_ms``, now or later."""
-    has_numbers = journal.install == "outbox" or journal.capabilities.numbers_events
+    has_numbers = journal.install == "outbox" or journal.is_outbox_from_log
     is_supported = journal.database in ("postgresql", "mysql")
     return has_numbers and is_supported and not any(table_problems(journal))
 
@@ -69,7 +69,7 @@ class FilterRecorder(ForwardingReader):
         is_first = self._shard == 0
         if is_new and is_first:  # the topics may be new, and `start: now` skips rows
             table.store(_VERIFIED_KEY, "{}")
-        if is_new and self._config.journals[self._name].capabilities.numbers_events:
+        if is_new and self._config.journals[self._name].is_outbox_from_log:
             highest = 0  # the cursor's origin has that number, and a sibling may yet replace it
         history = stored or FilterHistory(self._filter, highest if is_first and not is_new else 0)
         if is_new and is_first:
@@ -139,7 +139,7 @@ class ProofReader:
         discarded = defaultdict(set)
         for persistence_id, number in progress.discarded:
             discarded[persistence_id].add(number)
-        counts = self._config.journals[self._name].capabilities.numbers_events
+        counts = self._config.journals[self._name].is_outbox_from_log
         passed = range(last_number(cursor.origin), last_number(cursor.position) + 1)
         return cursor, DeletionProof(
             [first, *filter(None, others)],

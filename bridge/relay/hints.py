@@ -24,16 +24,16 @@ def complete_hint(error: BridgeError, config: Config, name: str) -> None:
     journal, hint = config.journals[name], error.hint or ""
     if _REANCHOR in hint and "--if-unknown" not in hint:
         hint = hint.replace(f". {IF_LOG_GAP}", "")
-        if journal.capabilities.numbers_events and error.code.startswith("log-"):
+        if journal.is_outbox_from_log and error.code.startswith("log-"):
             hint = hint.replace(_REANCHOR, "`bridge cursors reanchor --drop-events`")
         elif journal.capabilities.reads_log:
             hint += f". {IF_LOG_GAP}"
-        if journal.start == "now" and not journal.capabilities.numbers_events:
+        if journal.start == "now" and not journal.is_outbox_from_log:
             hint += f". {_IF_NO_START}"
         hint += f". {_IF_UNKNOWN}"
     # A slot belongs to its app, and would stay behind. But `uninstall` drops bridge's own journal.
     if journal.capabilities.reads_log and journal.layout != "bridge":
-        uninstall = _DROP_EVENTS if journal.capabilities.numbers_events else "`bridge uninstall`"
+        uninstall = _DROP_EVENTS if journal.is_outbox_from_log else "`bridge uninstall`"
         hint = hint.replace(f"{OWN_APP}.", f"{OWN_APP}: {_REINSTALL.format(uninstall=uninstall)}.")
     if len(config.journals) > 1:
         hint = _FOR_ONE_JOURNAL.sub(rf"`\1 --journal {name}`", hint)

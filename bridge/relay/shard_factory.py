@@ -164,7 +164,7 @@ class KafkaShardFactory:
         self._observer = observer
         self._cursor_topic = cursor_topic_name(config.app, journal)
         self._parked_topic = parked_topic_name(config.app, journal)
-        copies = config.journals[journal].capabilities.numbers_events
+        copies = config.journals[journal].is_outbox_from_log
         self._risks = RiskLog(
             brokers.topics.broker_count,
             dead_letter_topic_name(config.app, journal) if copies else None,
@@ -287,7 +287,7 @@ class KafkaShardFactory:
         config, journal = self._config, self._journal
         names = topic_names(config, journal)
         source = self._source
-        copies = config.journals[journal].capabilities.numbers_events
+        copies = config.journals[journal].is_outbox_from_log
         parking = ParkingRecords(source, *self._internal_topics(), shard, copies=copies)
         schema_ids = schema_ids_of(config, journal, self._may_park())
         encoder = RowEncoder(
@@ -349,7 +349,7 @@ class KafkaShardFactory:
 
     def _state_readers(self, shard: int) -> StateReaders:
         settings, copies = self._brokers.settings, None
-        if self._config.journals[self._journal].capabilities.numbers_events:
+        if self._config.journals[self._journal].is_outbox_from_log:
             name = dead_letter_topic_name(self._config.app, self._journal)
             copies = KafkaEventCopies(settings, self._brokers.topics, name)
         return StateReaders(
@@ -361,7 +361,7 @@ class KafkaShardFactory:
 
     def _receipts(self, rows: JournalReader, shard: int) -> ReceiptRecorder | None:
         journal = self._config.journals[self._journal]
-        if journal.delete_after_ms is None or not journal.capabilities.numbers_events:
+        if journal.delete_after_ms is None or not journal.is_outbox_from_log:
             return None
         table = partial(open_outbox_table, self._config, self._journal)
         return ReceiptRecorder(rows, table, self._runtime, records_pages=shard == 0)
@@ -470,7 +470,7 @@ def _is_outbox_table(journal: Journal) -> bool:
 
 def _stored_in(journal: Journal) -> str | None:
     """Name the copy to correct, where a release does not read the application's own row."""
-    if journal.capabilities.numbers_events:
+    if journal.is_outbox_from_log:
         return "its copy in the dead-letter topic"
     if journal.install != "outbox":
         return None

@@ -46,7 +46,7 @@ def test_a_stop_in_the_first_round_says_that_nothing_was_compared(
 
 
 @pytest.mark.parametrize(
-    ("has_slot", "numbers_events", "given", "expected"),
+    ("has_slot", "is_outbox_from_log", "given", "expected"),
     [
         (True, False, None, KEPT_S / 2),
         (True, False, 90, 90),
@@ -55,11 +55,11 @@ def test_a_stop_in_the_first_round_says_that_nothing_was_compared(
     ],
 )
 def test_by_default_a_round_comes_while_the_slot_has_its_wal(
-    monkeypatch, has_slot, numbers_events, given, expected
+    monkeypatch, has_slot, is_outbox_from_log, given, expected
 ):
     state, rounds = MagicMock(), MagicMock(return_value=[])
-    offers = state.config.journals["orders"].capabilities
-    offers.has_slot, offers.numbers_events = has_slot, numbers_events
+    journal = state.config.journals["orders"]
+    journal.capabilities.has_slot, journal.is_outbox_from_log = has_slot, is_outbox_from_log
     monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", MagicMock())
     monkeypatch.setitem(watch_journal.__globals__, "_rounds", rounds)
     watch_journal(state, None, 0.0, given, as_json=True)

@@ -5,7 +5,6 @@ import os
 import shlex
 import subprocess
 import time
-from dataclasses import replace
 
 import pytest
 from ruamel.yaml import YAML
@@ -195,8 +194,7 @@ def test_topics_that_can_lose_records_are_named_and_the_hints_fix_them(sqlite_st
 
 def test_a_limit_on_the_only_copies_is_named(sqlite_stage, monkeypatch):
     stage = sqlite_stage
-    capabilities = load_config(stage.bridge.config, {}).journals["orders"].capabilities
-    monkeypatch.setattr(Journal, "capabilities", replace(capabilities, numbers_events=True))
+    monkeypatch.setattr(Journal, "is_outbox_from_log", True)
     limits = {"retention.ms": str(_WEEK_MS), "retention.bytes": str(10**9)}
     Administrator(stage.servers).create_topic(f"{stage.app}--orders--dlq", limits)
     named = sorted(one["what"] for one in _warnings(stage))

@@ -19,8 +19,7 @@ class Capabilities:
             entity's published head in a topic, and the journal cannot be re-anchored.
         reads_log: events come from the transaction log, so their rows may be gone.
         has_slot: a replication slot retains that log.
-        numbers_events: the cursor counts the log's events, which have no sequence numbers. No row
-            can be found by its number, so a parked event is copied to the dead-letter topic.
+        numbers_events: an earlier name of `Journal.is_outbox_from_log`.
         replays_since_init: a new reader finds every event since `bridge init` in commit order, as a
             cut-over from Debezium requires.
     """
@@ -40,8 +39,8 @@ class Capabilities:
             has_commit_order=ordering != "watermark",
             reads_log=ordering in ("wal", "binlog"),
             has_slot=ordering == "wal",
-            numbers_events=journal.numbers_events,
-            replays_since_init=polls_outbox or replays_wal or journal.numbers_events,
+            numbers_events=journal.is_outbox_from_log,
+            replays_since_init=polls_outbox or replays_wal or journal.is_outbox_from_log,
         )
 
 

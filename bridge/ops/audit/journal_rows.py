@@ -37,7 +37,7 @@ def rows_from(
 
 def slowest_of(context: JournalContext, cursors: Sequence[Cursor]) -> Cursor:
     """Return the one of at least one cursor after which all unpublished rows lie."""
-    if context.journal.capabilities.numbers_events:
+    if context.journal.is_outbox_from_log:
         return min(cursors, key=lambda cursor: last_number(cursor.position))
     return furthest_behind(cursors) or cursors[0]
 

@@ -30,7 +30,7 @@ class RowOrder:
         rising_id = self._layout.id
         is_published = rising_id is not None and rising_id in self._layout.headers
         self.id_header = reference(rising_id or "").header if is_published else None
-        self._lists_backfill = context.journal.capabilities.numbers_events
+        self._lists_backfill = context.journal.is_outbox_from_log
         self._copied_by_init = None
         if trigger_numbers_events(context.config, context.name):
             with closing(context.open_health()) as health:

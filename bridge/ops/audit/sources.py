@@ -31,7 +31,7 @@ def open_source(
         return published_heads(context.config, context.name, context.topics)
 
     open_at = partial(open_verify_source, context.config, context.name, contents=contents)
-    if not context.journal.capabilities.numbers_events:
+    if not context.journal.is_outbox_from_log:
         return open_at(cursor, heads)
     return NumberedSource(context, open_at(None, heads), cursor)
 

@@ -174,7 +174,7 @@ class _JournalTopics:
                 yield from self._with_risks(found[topic][0], results)
             else:
                 yield from self._check_creation(topic, shards, defaults.compacted_settings)
-        copies = self._context.journal.capabilities.numbers_events
+        copies = self._context.journal.is_outbox_from_log
         if dead_letters in found:
             facts, _ = found[dead_letters]
             usable = [CheckResult("ok", self._about, f"dead-letter topic {dead_letters}")]

@@ -177,7 +177,7 @@ def _reading_everything(config: Config, name: str) -> Config:
             "`start: beginning`; a table without sequence numbers may also use `wal` or `binlog`",
             code="unsupported",
         )
-    if journal.capabilities.numbers_events:  # its `start` applies to `bridge init`
+    if journal.is_outbox_from_log:  # its `start` applies to `bridge init`
         return config
     journals = {**config.journals, name: journal.model_copy(update={"start": "beginning"})}
     return config.model_copy(update={"journals": journals})

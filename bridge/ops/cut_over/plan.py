@@ -273,7 +273,7 @@ class CutOverPlan:
                     "if it is this app's, keep the connector stopped and start the relay; else "
                     f"stop it, and {_REINSTALL}",
                 )
-            if journal.effective_layout.sequence_nr or journal.capabilities.numbers_events:
+            if journal.effective_layout.sequence_nr or journal.is_outbox_from_log:
                 return None
             if (copied := health.copied_by_init()) is None:
                 raise refusal(

@@ -40,9 +40,9 @@ class AutomaticReanchoring:
 
     def __call__(self, config: Config, error: BridgeError) -> None:
         context = JournalContext(config, self._journal, brokers_of(config))
-        capabilities = context.journal.capabilities
+        journal = context.journal
         # Of events that the relay numbers, nothing shows whether some were lost with a log.
-        if not capabilities.has_commit_order or capabilities.numbers_events:
+        if not journal.capabilities.has_commit_order or journal.is_outbox_from_log:
             raise error
         cursors = cursors_in_use(context)
         if error.code == "change-unfinished" and not self._may_finish(config, cursors):

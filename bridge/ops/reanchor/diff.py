@@ -74,7 +74,7 @@ def compare_with_topics(
             context, start, topics, cursors, by_payload=by_number, keeps_uncertain=skips_unknown
         )
         numbers = unknown_age = None
-        if journal.capabilities.numbers_events:
+        if journal.is_outbox_from_log:
             if journal.start == "now":
                 unknown_age = files.enter_context(RowsOfUnknownAge(context))
             numbers = files.enter_context(EventNumbers(context))

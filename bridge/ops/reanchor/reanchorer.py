@@ -194,7 +194,7 @@ class Reanchorer(CursorReset):
     def _unseen(self) -> list[str]:
         """Describe the events that this re-anchoring cannot read."""
         unseen = [*self._log_loss.lines(), *self._marked_rows]
-        if self._context.journal.capabilities.numbers_events and not self._is_first_start():
+        if self._context.journal.is_outbox_from_log and not self._is_first_start():
             unseen = unseen or [_NOT_RECOVERED]
         if self._comparison.trigger.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))

@@ -120,7 +120,7 @@ def find_start_point(
 def last_rejected_number(context: JournalContext, cursors: Sequence[Cursor]) -> int:
     """Return the highest sequence number that a relay gave under a cursor that cannot continue."""
     last = 0
-    for cursor in cursors if context.journal.capabilities.numbers_events else ():
+    for cursor in cursors if context.journal.is_outbox_from_log else ():
         with closing(context.open_probe()) as reader:
             try:
                 reader.attach(cursor)

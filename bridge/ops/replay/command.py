@@ -159,7 +159,7 @@ class Replay:
 
     def _pages(self, spool: RowSpool, progress: ProgressCallback) -> Iterator[Sequence[JournalRow]]:
         context, keys = self._context, self._wanted.keys
-        if context.journal.capabilities.numbers_events:
+        if context.journal.is_outbox_from_log:
             yield from self._table_pages(spool, progress)
             return
         if keys or not self._journal.scan_is_complete():
@@ -180,7 +180,7 @@ class Replay:
             includes_marked=self._includes_marked,
             sends_unknown=sends_unknown,
         ) as table:
-            has_unmarked = self._context.journal.capabilities.numbers_events or counts.unreadable
+            has_unmarked = self._context.journal.is_outbox_from_log or counts.unreadable
             table.load(self._topic, progress, with_unmarked=bool(has_unmarked))
             counts.unreadable = max(0, counts.unreadable - table.rewritten)
             for rows in table.pages():

@@ -97,7 +97,7 @@ class TableRows(EventNumbers):
         self._selection = selection
         self._includes_marked = includes_marked
         self._sends_unknown = sends_unknown
-        self._reads_log = context.journal.capabilities.numbers_events
+        self._reads_log = context.journal.is_outbox_from_log
         self._substitute = 0 if self._reads_log else -_SUBSTITUTES
         self._first_relayed = self._substitute + _SUBSTITUTES
         self.rewritten = 0

@@ -61,11 +61,11 @@ class Compaction:
         spill = self._spill
         if record := spill.newest_record(topic, pid):
             return record
-        by_number = not self._context.journal.capabilities.numbers_events
+        by_number = not self._context.journal.is_outbox_from_log
         return spill.newest_row(topic, pid, self._tombstones, by_number=by_number)
 
     def _order(self, pid: bytes, sequence_nr: int, time_ms: int | None) -> OrderFacts:
-        if self._context.journal.capabilities.numbers_events:
+        if self._context.journal.is_outbox_from_log:
             # Only a record shows the number that the relay gave a row.
             return OrderFacts(rising_id=self._spill.rising_id(pid, sequence_nr), time_ms=time_ms)
         if self._renumbered is not None:

@@ -57,7 +57,7 @@ class ReceiptWriter(TempDatabase):
         """Store the proof for the comparison's rows in the journal's database."""
         self._add_rows(rows)
         with closing(open_outbox_table(self._context.config, self._context.name)) as table:
-            if not self._context.journal.capabilities.numbers_events:
+            if not self._context.journal.is_outbox_from_log:
                 add_verified(table, self._found_numbers())
                 return
             # A log's row need not have a number, so all get one that no event has: the time in s.

@@ -62,7 +62,7 @@ class VerifyWatcher:
         self._keys_only = keys_only
         self._context = JournalContext(config, journal, brokers_of(config))
         # Without numbers in the table, nothing less than a full comparison finds a row's record.
-        self._sample = 1.0 if self._context.journal.capabilities.numbers_events else sample
+        self._sample = 1.0 if self._context.journal.is_outbox_from_log else sample
         self._progress = progress
         self._incremental = IncrementalCheck(self._context)
         self._reported: ReportedFindings = set()

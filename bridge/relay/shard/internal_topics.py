@@ -26,9 +26,7 @@ def ensure_internal_topics(
     _ensure_compacted(topics, cursor_topic_name(app, journal), "cursors", shards)
     parked = _ensure_compacted(topics, parked_topic_name(app, journal), "parked entities", shards)
     dead_letters = dead_letter_topic_name(app, journal)
-    settings = defaults.dead_letter_settings(
-        copies=config.journals[journal].capabilities.numbers_events
-    )
+    settings = defaults.dead_letter_settings(copies=config.journals[journal].is_outbox_from_log)
     return topics.ensure([dead_letters], settings)[dead_letters], parked
 
 

@@ -122,7 +122,7 @@ def overtaken(
         return set()
     earlier = (row for row in page.rows if not _follows(row.place[0], last_skipped))
     keys = {RowKey(row.persistence_id, row.sequence_nr) for row in earlier}
-    if table.numbers_events or not keys:
+    if table.is_outbox_from_log or not keys:
         return keys
     app, journal = table.reader or ("", "")
     params = {"app": app, "journal": journal, "ids": list({stored_id(pid) for pid, _ in keys})}

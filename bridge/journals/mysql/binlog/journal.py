@@ -144,7 +144,7 @@ class BinlogJournal:
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
         live = self._live()
-        if self._table.numbers_events:
+        if self._table.is_outbox_from_log:
             return [], False
         query = live.sql.for_entity("entity_journal", persistence_id, first, last)
         return live.rows.page(*query, self._limits)
@@ -192,7 +192,7 @@ class BinlogJournal:
     def _prepare(self, session: MysqlSession) -> _Open:
         began = start_position(session, self._reader)
         numbering = numbering_of(session, self._reader)
-        if began is None or (numbering is not None) != self._table.numbers_events:
+        if began is None or (numbering is not None) != self._table.is_outbox_from_log:
             raise SetupError(
                 f"journal {self._table.table}: it has no start position in the binary log",
                 "run `bridge init`",
@@ -281,7 +281,7 @@ class BinlogJournal:
         page = LivePage(
             rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None
         )
-        if self._table.numbers_events:
+        if self._table.is_outbox_from_log:
             logged = partial(logged_originals, live.log.last_rows)
             page = replace(
                 counted(page), originals=partial(self._originals.with_references, logged)

@@ -118,5 +118,5 @@ def open_binlog_source(
     url: str, table: MysqlTable, cursor: Cursor | None, max_payload_bytes: int | None
 ) -> VerifySource:
     """Return the verify source that fits the table's layout."""
-    kind = _IdentifiedRows if table.numbers_events else BinlogSource
+    kind = _IdentifiedRows if table.is_outbox_from_log else BinlogSource
     return kind(url, table, cursor, max_payload_bytes)

@@ -81,7 +81,7 @@ class MysqlStatements:
             "backfill_columns": self.get("read", "columns", **of_row),
             "content": self.get("read", "content", **of_copy),
             "backfill_content": self.get("read", "content", **of_row),
-            "is_backfill": "TRUE" if table.numbers_events else is_backfill,
+            "is_backfill": "TRUE" if table.is_outbox_from_log else is_backfill,
             "was_purged": self.get("backfill", "was_purged"),
             "backfill_rows": self.get("backfill", "rows"),
         }
@@ -167,7 +167,7 @@ def _sources(
 
     unsent = f"{row.is_event} AND NOT {row.is_sent}" if layout.sent else row.is_event
     journal = select(row.is_event if layout.sequence_nr else "FALSE")
-    key = f"{row.listed_key} COLLATE {collation}" if table.numbers_events else row.event_key
+    key = f"{row.listed_key} COLLATE {collation}" if table.is_outbox_from_log else row.event_key
     if keyed:
         app, reader = table.reader or ("", "")
         join = load("backfill", "join_before" if table.reader else "join_keys")

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
-from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn
+from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn, is_outbox_from_log
 
 __all__ = [
     "BEFORE_TABLE",
@@ -76,9 +76,9 @@ class MysqlTable:
         return self.layout.sequence_nr is None
 
     @property
-    def numbers_events(self) -> bool:
-        """Whether such events are read from the binary log, so that the relay counts them."""
-        return self.is_unnumbered and self.reader is not None
+    def is_outbox_from_log(self) -> bool:
+        """See `bridge.layouts.is_outbox_from_log`."""
+        return is_outbox_from_log(self.layout, reads_log=self.reader is not None)
 
     @property
     def has_keys(self) -> bool:

@@ -159,7 +159,7 @@ class Ddl:
         clean_up = [] if table.delete_after_ms is None else [(quoted(table.table), "DELETE")]
         if table.install is None:
             # For receipts, and for the list of a re-anchoring.
-            on_before = "SELECT, INSERT, DELETE" if table.numbers_events else "SELECT"
+            on_before = "SELECT, INSERT, DELETE" if table.is_outbox_from_log else "SELECT"
             before = [(quoted(BEFORE_TABLE), on_before)] if table.reader else []
             return [(quoted(table.table), "SELECT"), state, *before, *clean_up]
         # Without TRIGGER the relay could not see whether the trigger is there.

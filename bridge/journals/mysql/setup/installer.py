@@ -63,7 +63,7 @@ class MysqlInstaller(Installer):
             self._precheck(session, ddl, relay_role)
             self._change(session, ddl, relay_role)
             self._record(session, ddl)
-            if self._table.numbers_events:
+            if self._table.is_outbox_from_log:
                 NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
             elif self._table.reader is not None:
                 KeyedStart(session, self._url, self._table, ddl.statements).renew()

@@ -231,7 +231,7 @@ class ReadQueries:
 
 def backfill_condition(table: JournalTable) -> sql.Composable:
     """Return the condition that the row aliased `journal` is from before the installation."""
-    if table.numbers_events:  # its source has no other rows
+    if table.is_outbox_from_log:  # its source has no other rows
         return sql.SQL("true")
     if table.reader is not None:
         app, journal = table.reader

@@ -53,7 +53,7 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
         table = self._table
         return {
             "table": with_parameters(
-                (stored_source if table.numbers_events else read_source)(table)
+                (stored_source if table.is_outbox_from_log else read_source)(table)
             ),
             "journal": with_parameters(journal_source(table)),
             "txid": parameter_safe(table.txid_column),

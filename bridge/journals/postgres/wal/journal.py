@@ -212,7 +212,7 @@ class WalJournal(PostgresReader, ABC):
         decoder = Decoder(
             database,
             self._limits.event,
-            keeps_rows=self._table.numbers_events,
+            keeps_rows=self._table.is_outbox_from_log,
             schemas=SchemaNames(database, second_stream),
             note_skipped=guard.watch.note_skipped if isinstance(guard.watch, MemberWatch) else None,
         )
@@ -452,4 +452,6 @@ class _AssignedNumbers(WalJournal):
 
 def open_wal_journal(target: SqlTarget[JournalTable], options: ReaderOptions) -> JournalReader:
     """Return the reader that fits the table's layout."""
-    return (_AssignedNumbers if target.table.numbers_events else _StoredNumbers)(target, options)
+    return (_AssignedNumbers if target.table.is_outbox_from_log else _StoredNumbers)(
+        target, options
+    )

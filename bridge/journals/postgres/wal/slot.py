@@ -147,7 +147,7 @@ class WalDatabase:
             "seal": sql.Literal(self.seal),
             "read_columns": sql.Literal(list(read_columns(table))),
         }
-        if table.numbers_events:
+        if table.is_outbox_from_log:
             self._values["stored"] = stored_source(table, "xmin", "cmin")
             self._values["age"] = row_age(table)
         for part in ("tree", "members", "version"):
@@ -326,7 +326,7 @@ def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalDatabas
     """Return the reader's slot; raise `SetupError` if none was created."""
     database = WalDatabase(conn, table)
     slot = database.recorded_slot()
-    if slot is None or (database.numbering() is not None) != table.numbers_events:
+    if slot is None or (database.numbering() is not None) != table.is_outbox_from_log:
         raise SetupError(
             f"journal {table.display_name} has no replication slot yet",
             "run `bridge init`" if slot is None else _OTHER_NUMBERING,

@@ -105,7 +105,7 @@ def open_wal_source(
     url: str, table: JournalTable, cursor: Cursor | None, max_payload_bytes: int | None
 ) -> VerifySource:
     """Return the verify source that fits the table's layout."""
-    kind = _IdentifiedRows if table.numbers_events else PostgresWalSource
+    kind = _IdentifiedRows if table.is_outbox_from_log else PostgresWalSource
     return kind(url, table, cursor, max_payload_bytes)
 
 

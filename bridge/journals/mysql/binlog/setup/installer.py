@@ -46,7 +46,7 @@ class BinlogInstaller(MysqlInstaller):
 
     def is_start_purged(self) -> bool:
         """Implement `HasPurgeableStart`. With sequence numbers, `install` needs no cursor."""
-        if not self._table.numbers_events:
+        if not self._table.is_outbox_from_log:
             return False
         with self._connection() as (session, _):
             if (began := self._began(session)) is None:
@@ -94,7 +94,7 @@ class BinlogInstaller(MysqlInstaller):
             return start.count_deleted(since, end_now(session))
 
     def skipped_by_new_cursor(self, position: Position | None) -> int:
-        if self._table.numbers_events or not isinstance(position, BinlogPosition):
+        if self._table.is_outbox_from_log or not isinstance(position, BinlogPosition):
             return 0
         with self._connection() as (session, ddl):
             began = self._began(session)

@@ -102,7 +102,7 @@ class BinlogStart:
             OperatorError: that part of the log is gone or unreadable.
         """
         session, sql, count = self._session, self._sql, 0
-        if self._table.numbers_events:
+        if self._table.is_outbox_from_log:
             keys = self._logged_digests(since, until, skipped)
             while block := list(islice(keys, BLOCK_ROWS)):
                 found = session.rows(sql.get("binlog", "kept_keys"), {"keys": block})

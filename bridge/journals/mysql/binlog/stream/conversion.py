@@ -100,7 +100,7 @@ class RowEvaluator:
         events: list[JournalRow] = []
         for _, group in groupby(rows, key=attrgetter("logged.columns")):
             alike = list(group)
-            number = first + len(events) if first and self._table.numbers_events else None
+            number = first + len(events) if first and self._table.is_outbox_from_log else None
             events += self._converted_here(alike, number) or self._converted_by_server(
                 alike, number
             )

@@ -57,7 +57,7 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         yield Finding("error", what, SEALED_HINT, stops_relay=False)
     else:
         yield from _check_failover(database)
-        if table.numbers_events:
+        if table.is_outbox_from_log:
             yield from check_renamed(database)
             yield from check_unlisted(database)
         else:

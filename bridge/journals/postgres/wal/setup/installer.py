@@ -126,7 +126,7 @@ class WalInstaller(PostgresInstaller):
             retained = WalPosition(database.slot_status().confirmed or 0)
             start = max(position, retained) if isinstance(position, WalPosition) else retained
             blocks = pending_rows(self._url, "bridge install", self._table, start)
-            if self._table.numbers_events:  # no row can be found by its number
+            if self._table.is_outbox_from_log:  # no row can be found by its number
                 return sum(map(len, blocks))
             return sum(_deleted(database.conn, self._table, keys) for keys in blocks if keys)
 
@@ -134,13 +134,15 @@ class WalInstaller(PostgresInstaller):
         """List the table again if the slot has advanced, and keep the witnesses."""
         with self._with_slot() as database:
             slot, now = database.recorded_slot(), database.slot_status()
-            if slot and (now.confirmed or 0) > slot.began and not self._table.numbers_events:
+            if slot and (now.confirmed or 0) > slot.began and not self._table.is_outbox_from_log:
                 create_slot(database, self._url, self._start)
 
     def deleted_from_backfill(self, after: int) -> int:
         with self._with_slot() as database:
             conn, table = database.conn, self._table
-            is_listed = table.numbers_events and catalog.relation(conn, table.home, BEFORE_TABLE)
+            is_listed = table.is_outbox_from_log and catalog.relation(
+                conn, table.home, BEFORE_TABLE
+            )
             return database.count_deleted(after) if is_listed else 0
 
     def log_gap(self, position: Position | None) -> str | None:

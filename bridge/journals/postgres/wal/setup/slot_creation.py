@@ -68,7 +68,7 @@ def slot_statements(database: WalDatabase) -> tuple[str, ...]:
     creation = _creation(database)
     drops = () if creation == _KEEP else _DROP
     first = tuple(map(database.statement, (*_PUBLICATION, *drops, creation, "forget_before")))
-    if not database.table.numbers_events:
+    if not database.table.is_outbox_from_log:
         return (*first, database.statement("note_before"))
     rows = sql.SQL(database.statement("backfill_rows", floor=sql.SQL("$2")))
     return (*first, database.statement("number_before", base=sql.SQL("$1"), rows=rows))
@@ -207,7 +207,7 @@ def _note_before(database: WalDatabase, snapshot: str, start: str) -> Numbering 
     _await_commits(database)
     database.execute("unfiltered")
     _forget_before(database)
-    numbering = _number_before(database, start) if database.table.numbers_events else None
+    numbering = _number_before(database, start) if database.table.is_outbox_from_log else None
     if numbering is None:
         database.execute("note_before")
     database.conn.execute("COMMIT")
@@ -297,7 +297,7 @@ def resume_slot(database: WalDatabase, url: str, listed_at: int) -> int:
     # WAL that cannot be decoded is skipped only as a part of a gap that is reported.
     skipped = (NoPublicationError, UnfitRowsError) if database.read_state(LOG_GAP_KEY) else ()
     with suppress(*skipped), database.conn.transaction():
-        if table.numbers_events:
+        if table.is_outbox_from_log:
             for keys in pending_digests(url, table, start, listed_at):
                 listed = database.execute("forget_logged", keys=sql.Literal(keys)).rowcount
                 deleted += len(keys) - listed

@@ -81,7 +81,7 @@ class WalRowConverter:
         self._payloads = [*filter(None, [layout.binary_payload]), reference(layout.payload).column]
         self._tags = reference(layout.tag_column or "").column
         # An event without a sequence number is in the log or in the backfill, never in both.
-        self._is_backfill = sql.SQL("false") if table.numbers_events else queries.is_backfill
+        self._is_backfill = sql.SQL("false") if table.is_outbox_from_log else queries.is_backfill
         self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
         self._plain = PlainRows(layout, limits.event)
@@ -107,7 +107,7 @@ class WalRowConverter:
         if (events := self._converted_here(alike, first)) is None:
             events, count = self._converted_by_server(alike)
             events = events if first is None else with_numbers(events, first)
-        elif not self._table.numbers_events and self._has_backfill:
+        elif not self._table.is_outbox_from_log and self._has_backfill:
             events = self._without_backfill(events)
         return events, count
 
@@ -152,7 +152,7 @@ class WalRowConverter:
                 raise
             for pid, sequence_nr, time_ms, is_backfill, number in selected:
                 row = alike[number - 1]
-                known = self._table.layout.timestamp and not self._table.numbers_events
+                known = self._table.layout.timestamp and not self._table.is_outbox_from_log
                 at_ms = time_ms if known else row.committed_ms
                 keys.append(LoggedKey(row.sort_key, pid, sequence_nr, at_ms, is_backfill))
         return keys
@@ -167,7 +167,7 @@ class WalRowConverter:
 
     def repeated(self, used: Sequence[WalRow], events: Sequence[JournalRow]) -> list[RowKey]:
         """Return the keys of the rows that `rows` has left out, because the backfill has them."""
-        if len(events) == len(used) or self._table.numbers_events or not self._has_backfill:
+        if len(events) == len(used) or self._table.is_outbox_from_log or not self._has_backfill:
             return []
         keys = self.keys(used)
         return [RowKey(key.persistence_id, key.sequence_nr) for key in keys if key.is_backfill]
