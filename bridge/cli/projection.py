@@ -73,7 +73,7 @@ def reset(state: CliState, target: str, *, yes: bool, wait: bool, from_journal: 
     Clears the offsets, the dedupe state and the dead letters, and calls the projection's on_reset
     in the same transaction. Running workers start again by themselves.
     """
-    from bridge.ops.projection.status import CatchUp
+    from bridge.ops.projection.catch_up import CatchUp
     from bridge.ops.projection.topics import SubscribedTopics
 
     config = state.config

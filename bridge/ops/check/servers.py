@@ -33,7 +33,7 @@ from bridge.ops.check.topics import (
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
 from bridge.ops.discover.differences import zone_problems
-from bridge.ops.install import placement
+from bridge.ops.install_remarks import placement
 from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.status.clean_up import clean_up_report
 from bridge.ops.status.collect import open_journal_health, unpublished_rows

@@ -1,13 +1,11 @@
-"""A projection's offsets, lag, owners and errors, for its `status` and for `reset --wait`."""
+"""A projection's offsets, lag, owners and errors, for `bridge projection status`."""
 
 import asyncio
-import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.config import Config
 from bridge.core.projection.offsets import StoredOffset
-from bridge.errors import OperatorError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import kafka_settings
@@ -18,11 +16,7 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure, control_of
 from bridge.projections.worker.ports import PartitionId
 
-__all__ = ["CatchUp", "projection_status", "status_lines"]
-
-
-_ABANDONED_CHECKS = 20
-"""Consecutive checks that find a blocked partition without a worker. A rebalance takes fewer."""
+__all__ = ["error_line", "projection_status", "status_lines"]
 
 
 async def projection_status(projection: ProjectionSpec, config: Config) -> dict[str, Any]:
@@ -119,55 +113,3 @@ def _error_json(
         "at_ms": failure.at_ms,
         "blocking": stored is not None and failure.blocks(stored.next_offset),
     }
-
-
-class CatchUp:
-    """Measures the way to the high watermarks of `target`.
-
-    Args:
-        say: gets a line for each event that blocks a partition.
-    """
-
-    def __init__(
-        self,
-        projection: ProjectionSpec,
-        config: Config,
-        target: SubscribedTopics,
-        say: Callable[[str], object],
-    ) -> None:
-        self._projection = projection
-        self._config = config
-        self._ends = {tp: log.end for tp, log in target.logs.items()}
-        self._say = say
-        self._named: dict[str, int] = {}
-        self._abandoned = 0
-
-    async def lag(self) -> int:
-        """Return the offsets that remain.
-
-        Raises:
-            OperatorError: an event blocks a partition, and no worker tries it any more.
-        """
-        status = await projection_status(self._projection, self._config)
-        lag, abandoned = status["rebuild"]["events_left"] if status["rebuild"] else 0, None
-        for one in status["partitions"]:
-            left = max(
-                0, self._ends.get((one["topic"], one["partition"]), 0) - (one["offset"] or 0)
-            )
-            lag += left
-            if left and (error := one["last_error"]) and error["blocking"]:
-                name = "{topic}[{partition}]".format_map(one)
-                line = f"{name} is {error_line(error, time.time_ns() // 1_000_000)}"
-                if self._named.get(name) != error["offset"]:
-                    self._named[name] = error["offset"]
-                    self._say(line)
-                abandoned = abandoned if one["owner"] else line
-        self._abandoned = self._abandoned + 1 if abandoned else 0
-        if self._abandoned >= _ABANDONED_CHECKS:
-            raise OperatorError(
-                f"projection {self._projection.name}: {abandoned}, and has no worker",
-                "the read model is incomplete: correct the handler or run `bridge projection "
-                "skip`, and start the workers",
-                code="projection-handler",
-            )
-        return lag

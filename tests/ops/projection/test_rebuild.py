@@ -16,7 +16,7 @@ from bridge.errors import OperatorError
 from bridge.ops.audit import sources, whole_journal
 from bridge.ops.context import JournalContext
 from bridge.ops.projection import journal_cut
-from bridge.ops.projection.status import CatchUp
+from bridge.ops.projection.catch_up import CatchUp
 from bridge.projections import Event, OutageError, SqlStore
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.purging import purge_all
@@ -414,7 +414,7 @@ def test_waiting_ends_at_an_event_that_has_stopped_the_workers(
         return await lag(self)
 
     monkeypatch.setattr(CatchUp, "lag", after_the_worker_has_failed)
-    monkeypatch.setattr("bridge.ops.projection.status._ABANDONED_CHECKS", 2)
+    monkeypatch.setattr("bridge.ops.projection.catch_up._ABANDONED_CHECKS", 2)
     said = site.run("projection", "reset", TARGET, "--yes", "--wait", code=6).err
     named, error = (line for line in said.splitlines() if "is blocked by offset" in line)
     assert "ValueError" in named

@@ -43,9 +43,10 @@ from bridge.journals.mysql.binlog.stream.parked_rows import BinlogOriginals, log
 from bridge.journals.mysql.binlog.stream.reader import LogReader, open_log
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
+from bridge.journals.mysql.db.gtid_proof import keeps_commit_order
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState, keeps_commit_order, require_primary
+from bridge.journals.mysql.db.state import MysqlState, require_primary
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit

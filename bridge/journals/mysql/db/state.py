@@ -12,11 +12,11 @@ from contextlib import contextmanager
 from typing import Any
 
 from bridge.core.model.cursor import JournalIdentity
-from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.drivers.failures import outage
-from bridge.errors import SetupError, shortened
+from bridge.errors import SetupError
+from bridge.journals.mysql.db.gtid_proof import executed_gtids, missing_gtids
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.state import StateChange
@@ -26,10 +26,7 @@ from bridge.journals.shared.trigger.interruptions import require_uninterrupted
 
 __all__ = [
     "MysqlState",
-    "executed_gtids",
     "is_read_only",
-    "keeps_commit_order",
-    "missing_gtids",
     "parse_released",
     "read_state",
     "require_primary",
@@ -163,45 +160,3 @@ class MysqlState(SqlState[MysqlSession]):
 
     def _execute(self, session: MysqlSession, name: str, params: dict[str, str]) -> Sequence[Any]:
         return session.rows(load("state", name), params)
-
-
-def executed_gtids(session: MysqlSession) -> str | None:
-    """Return the GTIDs committed so far; None if they do not imply the same rows on a replica."""
-    gtids = session.value(load("state", "gtids_mariadb" if session.is_mariadb else "gtids_mysql"))
-    return str(gtids).replace("\n", "") if gtids else None
-
-
-def missing_gtids(session: MysqlSession, needed: str) -> str | None:
-    """Return which of the GTIDs `needed` the server lacks; None if it has them all."""
-    if session.is_mariadb == (":" in needed):
-        return "the cursor has the GTIDs of another product"
-    if session.is_mariadb:
-        lacking = _lacking_on_mariadb(session, GtidState.parse(needed))
-    else:
-        lacking = str(session.value(load("state", "lacking_mysql"), {"needed": needed}))
-    return f"the server lacks the transactions {shortened(lacking)}" if lacking else None
-
-
-def keeps_commit_order(session: MysqlSession) -> bool:
-    """Return whether the server, as a replica, logs transactions in its primary's order."""
-    settings: dict[str, str] = dict(session.rows(load("state", "replica_settings")))
-    if session.is_mariadb:  # parallel threads reorder only the transactions of different domains
-        domains = GtidState.parse(settings["gtid_binlog_pos"]).last
-        return settings["slave_parallel_threads"] == "0" or len(domains) <= 1
-    workers = settings.get("replica_parallel_workers", settings.get("slave_parallel_workers"))
-    order = settings.get(
-        "replica_preserve_commit_order", settings.get("slave_preserve_commit_order")
-    )
-    return workers in {"0", "1"} or order == "ON"
-
-
-def _lacking_on_mariadb(session: MysqlSession, needed: GtidState) -> str:
-    """Compare by originating server: a new primary reuses the numbers of lost transactions."""
-    [states] = session.rows(load("state", "known_mariadb"))
-    known = GtidState.parse(",".join(states)).last
-    lacking = (
-        gtid
-        for gtid in needed.last
-        if not any(one[:2] == gtid[:2] and one.number >= gtid.number for one in known)
-    )
-    return ", ".join(f"up to {gtid}" for gtid in lacking)

@@ -30,7 +30,8 @@ from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents
 from bridge.journals.postgres.polling.probe import RowProbe
 from bridge.journals.postgres.polling.reader_base import PollingReader
-from bridge.journals.postgres.polling.windows import RepeatedRows, WindowReader
+from bridge.journals.postgres.polling.repeated_rows import RepeatedRows
+from bridge.journals.postgres.polling.windows import WindowReader
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.log.numbering import other_start, warn_of_older_rows

@@ -7,29 +7,24 @@ sorted on disk, and those of other shards are not fetched.
 
 from typing import NamedTuple
 
-from psycopg import Connection, sql
+from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import SortKey, WindowPosition
-from bridge.core.model.rows import JournalRow, RowKey
+from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.drivers.failures import outage
 from bridge.journals.postgres.db.encoding import client_codec
 from bridge.journals.postgres.db.pages import CatchUpCursor, fetch_all, take_rows
-from bridge.journals.postgres.db.read_queries import Query, ReadQueries
-from bridge.journals.postgres.db.statements import compose, parameter_safe
-from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
-from bridge.journals.postgres.db.table_expressions import usable_id, with_parameters
+from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.shared.rows.raw import SORT_KEY, RawRow
 
-__all__ = ["RepeatedRows", "WindowReader"]
+__all__ = ["WindowReader"]
 
 SHARED_ROWS = 500
 """A shard fetches a window of up to this many rows whole: more statements would cost more."""
 
 _ID, _LOCATION = 1, 3  # in a row of `ReadQueries.window_keys`
-NAMED_ROWS = 10_000
-"""Bounds the keys of one window. Further rows are counted under the last of them."""
 
 
 class WindowPage(NamedTuple):
@@ -132,31 +127,3 @@ class WindowReader:
                 "nothing is lost; the rows are read again",
             )
         return rows
-
-
-class RepeatedRows:
-    """Finds the rows of a window that have the event id, key and payload of an earlier event.
-
-    The reader's queries skip their copies. Each may be a new event whose id was used before, so the
-    relay reports them.
-    """
-
-    def __init__(self, conn: Connection[TupleRow], table: JournalTable) -> None:
-        self._conn = conn
-        self._statement = compose(
-            "read",
-            "window_repeats",
-            outbox=parameter_safe(table.read_schema, table.read_table),
-            purged=parameter_safe(table.home, PURGED_TABLE),
-            in_window=sql.SQL(compose("read", "in_window", txid=sql.Identifier(table.txid_column))),
-            published_id=with_parameters(sql.SQL(usable_id("own_id::text"))),
-            limit=sql.Literal(NAMED_ROWS),
-        )
-
-    def in_window(self, window: Query) -> list[RowKey]:
-        """Return the earlier event's key for each row; `window` is any query of that window."""
-        found = self._conn.execute(
-            self._statement, window.params, prepare=window.is_routine
-        ).fetchall()
-        keys = [RowKey(pid, number) for pid, number, _ in found]
-        return keys + keys[-1:] * (found[0][2] - len(keys)) if found else keys

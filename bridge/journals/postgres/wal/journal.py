@@ -33,7 +33,8 @@ from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.publication.member_watch import MemberWatch
 from bridge.journals.postgres.wal.publication.unlisted_tables import for_backfill, unlisted_rows
 from bridge.journals.postgres.wal.retention.advancing import KEPT_BYTES
-from bridge.journals.postgres.wal.retention.senders import SlotCopy, copy_prefix, end_readers
+from bridge.journals.postgres.wal.retention.senders import copy_prefix, end_readers
+from bridge.journals.postgres.wal.retention.slot_copy import SlotCopy
 from bridge.journals.postgres.wal.setup.slot_creation import OVERTAKEN_KEY, create_slot
 from bridge.journals.postgres.wal.slot import (
     Slot,
@@ -452,6 +453,6 @@ class _AssignedNumbers(WalJournal):
 
 def open_wal_journal(target: SqlTarget[JournalTable], options: ReaderOptions) -> JournalReader:
     """Return the reader that fits the table's layout."""
-    return (_AssignedNumbers if target.table.is_outbox_from_log else _StoredNumbers)(
-        target, options
-    )
+    if target.table.is_outbox_from_log:
+        return _AssignedNumbers(target, options)
+    return _StoredNumbers(target, options)

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.journals.postgres.db.outbox_table import PostgresOutboxTable
-from bridge.journals.postgres.polling import windows
+from bridge.journals.postgres.polling import repeated_rows
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading
 from tests.journals.postgres.application import DEBEZIUM, Application, MakeApplication, payloads
@@ -85,7 +85,7 @@ def test_a_moved_row_is_neither_reported_nor_kept(application: MakeApplication, 
 def test_all_repeated_rows_are_counted_and_some_are_named(
     application: MakeApplication, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(windows, "NAMED_ROWS", 2)
+    monkeypatch.setattr(repeated_rows, "NAMED_ROWS", 2)
     app = application(PLAIN, "debezium-outbox", "outbox")
     app.init()
     app.run(_add(1, 2, 3, 1, 2, 3))

@@ -7,8 +7,8 @@ import pytest
 
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.postgres.wal.retention import senders
-from bridge.journals.postgres.wal.retention.senders import FlushLimit
+from bridge.journals.postgres.wal.retention import slot_copy
+from bridge.journals.postgres.wal.retention.flush_limit import FlushLimit
 from bridge.journals.postgres.wal.stream import connection
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.decoding import Decoder
@@ -37,8 +37,8 @@ def _advance(shop, reading, retention):
 
 
 def test_no_commit_is_acknowledged_for_a_relay(private_postgres, monkeypatch):
-    monkeypatch.setattr(senders, "REPLACE_AFTER_S", 0)
-    monkeypatch.setattr(senders, "REPLACE_AFTER_BYTES", -(2**40))
+    monkeypatch.setattr(slot_copy, "REPLACE_AFTER_S", 0)
+    monkeypatch.setattr(slot_copy, "REPLACE_AFTER_BYTES", -(2**40))
     server = private_postgres({"synchronous_standby_names": "*", "synchronous_commit": "local"})
     with closing(Shop(server.create_database(), TABLE)) as shop:
         reading, retention = caught_up(shop), shop.retention()

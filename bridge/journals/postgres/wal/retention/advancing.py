@@ -16,7 +16,8 @@ from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.retention.senders import FlushLimit, end_holder
+from bridge.journals.postgres.wal.retention.flush_limit import FlushLimit
+from bridge.journals.postgres.wal.retention.senders import end_holder
 from bridge.journals.postgres.wal.retention.slot_holder import SlotHolder
 from bridge.journals.postgres.wal.retention.standby_wait import (
     StandbyWait,

@@ -1,0 +1,68 @@
+"""Follow a projection until it has caught up, for `bridge projection reset --wait`."""
+
+import time
+from collections.abc import Callable
+
+from bridge.config import Config
+from bridge.errors import OperatorError
+from bridge.ops.projection.status import error_line, projection_status
+from bridge.ops.projection.topics import SubscribedTopics
+from bridge.projections.spec import ProjectionSpec
+
+__all__ = ["CatchUp"]
+
+_ABANDONED_CHECKS = 20
+"""Consecutive checks that find a blocked partition without a worker. A rebalance takes fewer."""
+
+
+class CatchUp:
+    """Measures the way to the high watermarks of `target`.
+
+    Args:
+        say: gets a line for each event that blocks a partition.
+    """
+
+    def __init__(
+        self,
+        projection: ProjectionSpec,
+        config: Config,
+        target: SubscribedTopics,
+        say: Callable[[str], object],
+    ) -> None:
+        self._projection = projection
+        self._config = config
+        self._ends = {tp: log.end for tp, log in target.logs.items()}
+        self._say = say
+        self._named: dict[str, int] = {}
+        self._abandoned = 0
+
+    async def lag(self) -> int:
+        """Return the offsets that remain.
+
+        Raises:
+            OperatorError: an event blocks a partition, and no worker tries it any more.
+        """
+        status = await projection_status(self._projection, self._config)
+        lag = status["rebuild"]["events_left"] if status["rebuild"] else 0
+        abandoned = None
+        for partition in status["partitions"]:
+            end = self._ends.get((partition["topic"], partition["partition"]), 0)
+            left = max(0, end - (partition["offset"] or 0))
+            lag += left
+            if left and (error := partition["last_error"]) and error["blocking"]:
+                name = "{topic}[{partition}]".format_map(partition)
+                line = f"{name} is {error_line(error, time.time_ns() // 1_000_000)}"
+                if self._named.get(name) != error["offset"]:
+                    self._named[name] = error["offset"]
+                    self._say(line)
+                if not partition["owner"]:
+                    abandoned = line
+        self._abandoned = self._abandoned + 1 if abandoned else 0
+        if self._abandoned >= _ABANDONED_CHECKS:
+            raise OperatorError(
+                f"projection {self._projection.name}: {abandoned}, and has no worker",
+                "the read model is incomplete: correct the handler or run `bridge projection "
+                "skip`, and start the workers",
+                code="projection-handler",
+            )
+        return lag
