@@ -4,6 +4,9 @@ A row may go if the poller has marked it as sent, or if each of its records was 
 database knows under which sequence number the relay has read a row. That number proves the records
 once every cursor has passed it, unless the event was parked or discarded, or a tag filter of that
 time left it out. For all other rows, only a comparison with the topics is proof.
+
+A cursor alone proves nothing: it also passes rows that bypassed the log or the trigger, and deleting
+those would lose their events for good (decision 142).
 """
 
 import json
@@ -114,6 +117,10 @@ class FilterHistory:
         return replace(self, earlier=tuple(earlier.items()))
 
 
+def _unchanged(number: int) -> int:
+    return number
+
+
 @dataclass(frozen=True, slots=True)
 class DeletionProof:
     """What is known about the rows that every cursor has passed, while all topics are intact.
@@ -136,7 +143,7 @@ class DeletionProof:
     discarded: Mapping[str, Collection[int]] = field(default_factory=dict)
     shared: IdRanges = NO_IDS
     verified: Mapping[str, IdRanges] = field(default_factory=dict)
-    published_as: Callable[[int], int] = int
+    published_as: Callable[[int], int] = _unchanged
     has_tombstones: bool = False
 
     def why_kept(self, row: OldRow) -> KeptBecause | None:
@@ -149,14 +156,22 @@ class DeletionProof:
             return None
         if not all(history.current.publishes(row.tags) for history in self.histories):
             return "filtered"
-        is_proven = row.numbers and all(self._was_published(one, row) for one in row.numbers)
-        return None if is_proven else "unproven"
+        # Equal rows share a key, and nothing shows which number is this row's. So all must count.
+        if row.numbers and all(self._was_published(number, row) for number in row.numbers):
+            return None
+        return "unproven"
 
     def _is_verified(self, number: int, tags: Sequence[str]) -> bool:
         published = self.published_as(number)
         return all(published in self.verified.get(tag, NO_IDS) for tag in tags or ("",))
 
     def _was_published(self, number: int, row: OldRow) -> bool:
+        """Return whether the event that the relay read under this number is in all its topics.
+
+        It is not if it was dropped as a repeat, if an operator has discarded it, or if no cursor
+        has passed it. Nor is it if a tag filter of that time left it out: widening the filter later
+        does not publish earlier events.
+        """
         discarded = [self.discarded[one] for one in self._same_entity(row, self.discarded)]
         unknown_until = max(history.unknown_until for history in self.histories)
         if number == UNNUMBERED and not discarded:

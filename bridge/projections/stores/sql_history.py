@@ -100,20 +100,21 @@ class SqlHistory:
             await self._connection.execute(add, rows)
 
     async def _add_heads(self) -> None:
-        """Keep the higher of two numbers, by way of a third name, which needs no dialect."""
-        heads, late, merged = self._tables.heads, self._tables.late, f"{self._projection}:merge"
-        known = union_all(
-            *(
-                select(t.c.topic, t.c.source, t.c.entity, t.c.sequence_nr).where(
-                    t.c.projection == name
-                )
-                for t, name in (
-                    (heads, self._name),
-                    (heads, self._projection),
-                    (late, self._projection),
-                )
+        """Raise each entity's number in this history to the highest that the projection has seen.
+
+        An upsert that keeps the higher value differs in every dialect. So the maxima are inserted
+        under a temporary name, the history's old rows are deleted, and the new ones are renamed.
+        """
+        heads, late = self._tables.heads, self._tables.late
+        merged = f"{self._projection}:merge"
+        sources = ((heads, self._name), (heads, self._projection), (late, self._projection))
+        selects = [
+            select(table.c.topic, table.c.source, table.c.entity, table.c.sequence_nr).where(
+                table.c.projection == owner
             )
-        ).subquery()
+            for table, owner in sources
+        ]
+        known = union_all(*selects).subquery()
         *entity, number = known.c
         name = literal(merged, heads.c.projection.type)
         highest = select(name, *entity, func.max(number), literal(0), literal(0)).group_by(*entity)

@@ -53,6 +53,10 @@ _LARGE_BATCH = 100
 """While batches are this large and fast, several share a fetch and its requests to brokers."""
 
 
+def _never() -> bool:
+    return False
+
+
 @dataclass(frozen=True, slots=True)
 class _Progress:
     """The result of a batch, of which the first `applied` records were applied."""
@@ -85,9 +89,9 @@ class Applier:
         observer: WorkerObserver | None = None,
         decoder: PayloadDecoder | None = None,
         before_drop: Callable[[InboundRecord], None] = lambda _: None,
-        is_releasing: Callable[[], bool] = bool,
+        is_releasing: Callable[[], bool] = _never,
         is_relayed: Callable[[str], bool] = lambda _: False,
-        has_peers: Callable[[], bool] = bool,
+        has_peers: Callable[[], bool] = _never,
     ) -> None:
         self._slow_s = slow_s(projection.timeout_s)
         self._slow: BridgeError | None = None
@@ -156,14 +160,13 @@ class Applier:
         # One look-up serves all batches, as long as each commits whole.
         ahead: EventBatch | None = await self._build(claim, rest)
         while rest:
-            if (
-                await self._pause((retries.resume_s - now_s()) * 1000)
-                or self._have_partitions_moved
-            ):
+            is_revoked = await self._pause((retries.resume_s - now_s()) * 1000)
+            if is_revoked or self._have_partitions_moved:
                 return None
             if self._pause_for_former_owner(claim):
                 break
-            chunk, retries.next_size = rest[: self._batch_size(retries, rest)], 0
+            chunk = rest[: self._batch_size(retries, rest)]
+            retries.next_size = 0
             events = ahead or await self._build(claim, chunk)
             batch = events.between(chunk[0].offset, chunk[-1].offset + 1)
             try:
@@ -178,7 +181,9 @@ class Applier:
                 await self._failures.recover(claim, chunk, progress.applied, failure)
                 if failure.gone and (failure.index or 0) <= progress.applied:
                     return None
-            if retries.resume_s > now_s() or (not retries.next_size and now_s() > slice_ends_s):
+            must_pause = retries.resume_s > now_s()
+            is_time_up = now_s() > slice_ends_s and not retries.next_size  # a failed batch goes on
+            if must_pause or is_time_up:
                 break
         return claim
 
@@ -229,7 +234,8 @@ class Applier:
         self, claim: PartitionOwnership, records: Sequence[InboundRecord]
     ) -> EventBatch:
         given_up = self._failures.retries[claim.key].given_up
-        return await self._batches.build(claim, records, given_up and given_up[0])
+        failed_offset = given_up[0] if given_up else None
+        return await self._batches.build(claim, records, failed_offset)
 
     async def _apply_batch(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
@@ -279,7 +285,8 @@ class Applier:
         try:
             async with self._turns.advance(shared, to, batch.seen) as tx:
                 self._started_s = now_s()  # the wait for the turn must not shrink the batches
-                await self._deliverer.deliver([i.event for i in batch.due], tx, self._must_stop)
+                events = [item.event for item in batch.due]
+                await self._deliverer.deliver(events, tx, self._must_stop)
                 await self._add_dead_letters(tx, claim.key, batch.waiting)
         except HandlerFailedError as e:
             index = None if e.index is None else _record_index(chunk, batch, e.index)
@@ -302,7 +309,7 @@ class Applier:
     ) -> _Progress:
         """Call the handler, then store the offset after the last success."""
         applied, failure = len(chunk), None
-        lock = locks_of(self._store).delivery(claim) if batch.due else nullcontext(bool)
+        lock = locks_of(self._store).delivery(claim) if batch.due else nullcontext(_never)
         try:
             async with lock as is_lost:
                 if is_lost() or self._have_partitions_moved:
@@ -333,8 +340,12 @@ class Applier:
         """Raise RepeatBatchError if an entity no longer waits, so that its events are due."""
         if not items:
             return
-        errors = dict(filter(None, [self._failures.retries[key].given_up]))
-        letters = [DeadLetter(i.event, errors.get(i.seen.offset), now_ms()) for i in items]
+        # Only the event that has failed gets an error. The others wait behind their entity's first.
+        failed_offset, error = self._failures.retries[key].given_up or (None, None)
+        letters = [
+            DeadLetter(item.event, error if item.seen.offset == failed_offset else None, now_ms())
+            for item in items
+        ]
         control = require_control(self._store, "on_error='dead_letter'")
         if not await control.add_dead_letters(tx, key.projection, letters):
             raise RepeatBatchError

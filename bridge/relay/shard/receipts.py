@@ -1,7 +1,12 @@
 """Store the receipts of a log's events for the clean-up, while the shard publishes those events.
 
+A receipt says that the relay has read a row from the log, and under which sequence number. Without
+it, the clean-up could delete a row that never reached the log, such as one that was loaded with
+logging off (decision 142).
+
 No cursor passes an event before its receipt is stored. If that fails, or the relay is killed, the
-event is read again. So no published row stays in the table for lack of a receipt.
+event is read again. So no published row stays in the table for lack of a receipt. The write starts
+when a page is read, and the transaction waits for it only just before its commit.
 """
 
 from collections.abc import Callable, Sequence
@@ -9,6 +14,7 @@ from concurrent.futures import Future, wait
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.numbering import last_number
@@ -29,8 +35,16 @@ WAIT_S = 10.0
 _IDLE_MS = 60_000.0
 _CLOSE_WAIT_MS = 1_000.0
 
-_Writes = Inbox[tuple[Callable[[], None], Future[None]] | tuple[()]]
-"""Each write with its result. An empty tuple ends the thread."""
+
+class _Write(NamedTuple):
+    """Stores the receipts of one page; `stored` gets the result."""
+
+    store: Callable[[], None]
+    stored: Future[None]
+
+
+_Writes = Inbox[_Write | tuple[()]]
+"""An empty tuple ends the thread."""
 
 
 class ReceiptsDelayedError(UnavailableError):
@@ -64,21 +78,29 @@ class ReceiptRecorder(ForwardingReader):
         self._delayed: list[Future[None]] = []  # since the last write that was in time
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        while self._first_numbers:  # their events are read again
-            self._first_numbers.popitem()[0].cancel()
+        while self._first_numbers:
+            stored, _ = self._first_numbers.popitem()
+            stored.cancel()  # its events are read again
         # The first delay may be a dead connection. A second one is a lock, and each further
         # attempt would leave one more connection waiting for it.
         wait(self._delayed[1:])
         attached = self._reader.attach(cursor)
-        self._writes.put(())  # that thread's connection may lead to a former primary
-        self._writes, self._table = self._runtime.inbox(), self._open_table()
-        run = partial(_store, self._writes, self._table)
-        self._task = self._runtime.spawn("bridge-receipts", run)
+        self._restart_thread()
+        # Parked events come back from their copies, and need receipts like those of a page.
         remap = attached.remap or list
         return replace(attached, remap=lambda copies: self._record(remap(copies)))
 
+    def _restart_thread(self) -> None:
+        """Replace the thread and its connection, which may lead to a former primary."""
+        self._writes.put(())
+        self._writes = self._runtime.inbox()
+        self._table = self._open_table()
+        run = partial(_store_all, self._writes, self._table)
+        self._task = self._runtime.spawn("bridge-receipts", run)
+
     def read(self, position: Position, *, settle: bool) -> Page:
         page = self._reader.read(position, settle=settle)
+        # The rows of the backfill have their numbers in `bridge_before` already.
         if self._records_pages and not isinstance(position, BackfillPosition):
             self._record(page.rows)
         return page
@@ -110,23 +132,25 @@ class ReceiptRecorder(ForwardingReader):
         if events := [row for row in rows if type(row) is not UnreadableRow]:
             stored = Future[None]()
             self._first_numbers[stored] = events[0].sequence_nr
-            self._writes.put((self._table.prepare_receipts(events), stored))
+            self._writes.put(_Write(self._table.prepare_receipts(events), stored))
         return rows
 
 
-def _store(writes: _Writes, table: OutboxTable) -> None:
+def _store_all(writes: _Writes, table: OutboxTable) -> None:
     with closing(table):
         while (write := writes.get(_IDLE_MS)) != ():
-            if not write or not write[1].set_running_or_notify_cancel():
-                continue
-            store, stored = write
-            try:
+            if isinstance(write, _Write) and write.stored.set_running_or_notify_cancel():
                 try:
-                    store()
-                except BridgeError:  # the server or a proxy may have closed an idle connection
-                    table.close()
-                    store()
-            except Exception as e:  # noqa: BLE001 - raised by `await_stored`
-                stored.set_exception(e)
-            else:
-                stored.set_result(None)
+                    _store_with_retry(write, table)
+                except Exception as e:  # noqa: BLE001 - raised by `await_stored`
+                    write.stored.set_exception(e)
+                else:
+                    write.stored.set_result(None)
+
+
+def _store_with_retry(write: _Write, table: OutboxTable) -> None:
+    try:
+        write.store()
+    except BridgeError:  # the server or a proxy may have closed an idle connection
+        table.close()
+        write.store()
