@@ -1,5 +1,7 @@
 """The command group: global options and the explicit list of commands."""
 
+from collections.abc import Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -40,39 +42,35 @@ def version() -> None:
     click.echo(__version__)
 
 
-_COMMANDS: Final[tuple[click.Command, ...]] = (
-    demo,
-    discover,
-    init,
-    uninstall,
-    check,
-    acls,
-    topics,
-    schema,
-    config,
-    import_,
-    relay,
-    pause,
-    resume,
-    project,
-    projection,
-    status,
-    verify,
-    acknowledge,
-    tail,
-    replay,
-    cursors,
-    cut_over,
-    dlq,
-    version,
-)
+_COMMANDS_BY_TASK: Final[Mapping[str, Sequence[click.Command]]] = {
+    "Start here": (discover, init, relay),
+    "Set up": (demo, check, config, acls, topics, schema, uninstall),
+    "Replace a poller or Debezium": (import_, cut_over),
+    "Inspect": (status, verify, tail, version),
+    "Operate and repair": (pause, resume, dlq, cursors, replay, acknowledge),
+    "Projections": (project, projection),
+}
+
+
+class _GroupByTask(click.Group):
+    """Lists its commands under the task that they serve."""
+
+    def format_commands(self, _context: click.Context, formatter: click.HelpFormatter) -> None:
+        width = max(map(len, self.commands))
+        for task, commands in _COMMANDS_BY_TASK.items():
+            rows = [
+                (f"{command.name:<{width}}", command.get_short_help_str(formatter.width))
+                for command in commands
+            ]
+            with formatter.section(task):
+                formatter.write_dl(rows)
 
 
 _CONFIG_FILE: Final = click.Path(dir_okay=False, path_type=Path)
 _LOG_LEVEL: Final = click.Choice(["debug", "info", "warning", "error"], case_sensitive=False)
 
 
-@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=_GroupByTask, context_settings={"help_option_names": ["-h", "--help"]})
 @click.option(
     "-c",
     "--config",
@@ -143,6 +141,6 @@ def _accept_global_options(command: click.Command) -> None:
 
 
 projection.add_command(projection_dlq)
-for _command in _COMMANDS:
+for _command in chain.from_iterable(_COMMANDS_BY_TASK.values()):
     _accept_global_options(_command)
     bridge.add_command(_command)

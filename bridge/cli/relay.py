@@ -18,6 +18,8 @@ __all__ = ["relay"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
+_NAMED_TOPICS = 20
+
 
 @click.command()
 @journal_option
@@ -49,6 +51,7 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
 
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     from bridge.kafka.factory import kafka_topics
+    from bridge.logs import get_logger
     from bridge.relay.factory import assemble_relay
     from bridge.relay.process.gate import PauseGate
     from bridge.relay.process.memory_tuning import collecting_garbage, tune_gc
@@ -61,6 +64,8 @@ def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     with gate.pauses.running(), collecting_garbage():
         instance.run()
     kafka_topics(config).await_visible(instance.topics)
+    topics = instance.topics[:_NAMED_TOPICS]
+    get_logger("bridge.cli").info("published", events=instance.rows, topics=topics)
 
 
 def _serve(state: CliState, journal: str, stop: StopRequest) -> None:

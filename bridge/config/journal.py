@@ -116,7 +116,7 @@ def _violations(journal: Journal) -> Iterator[Violation]:
     if journal.message_prefix is not None:
         yield from _message_problems(journal)
     if journal.outbox_retention_ms and journal.install != "outbox":
-        yield ("outbox_retention_ms",), "needs install outbox: there is no outbox otherwise"
+        yield ("outbox_retention_ms",), "needs install outbox: only that has a copy table"
     if journal.trigger == "statement":
         yield from _statement_trigger_problems(journal)
     if (journal.url is None) == (journal.url_file is None):

@@ -5,8 +5,8 @@ database knows under which sequence number the relay has read a row. That number
 once every cursor has passed it, unless the event was parked or discarded, or a tag filter of that
 time left it out. For all other rows, only a comparison with the topics is proof.
 
-A cursor alone proves nothing: it also passes rows that bypassed the log or the trigger, and deleting
-those would lose their events for good (decision 142).
+A cursor alone proves nothing: it also passes rows that bypassed the log or the trigger.
+Deleting those would lose their events for good (decision 142).
 """
 
 import json

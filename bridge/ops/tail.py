@@ -23,6 +23,8 @@ def tail_tag(
 ) -> Generator[LogRecord, None, None]:
     """Yield the committed records of the tag's topic as they arrive, forever.
 
+    If there is no such topic, `tag` may also be the name of a topic.
+
     Raises:
         ConfigError: the tag is not relayed.
         SetupError: its topic does not exist.
@@ -30,6 +32,9 @@ def tail_tag(
     """
     context = JournalContext(config, journal)
     topic = context.names.of_tag(tag)
+    is_missing = topic is None or not context.topics.partition_count(topic)
+    if is_missing and context.names.routes_to(tag) and context.topics.partition_count(tag):
+        topic = tag
     if topic is None:
         raise ConfigError(f"tag {tag!r} is not relayed", "see topics.include and topics.exclude")
     partitions = context.topics.partition_count(topic)

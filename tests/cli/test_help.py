@@ -20,9 +20,15 @@ def test_each_command_summary_fits_on_its_line(
     group: click.Group, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-    listing = group.get_help(click.Context(group)).partition("Commands:\n")[2]
-    shown = dict(line.split(maxsplit=1) for line in listing.splitlines())
+    text = group.get_help(click.Context(group))
+    listing = text.partition("\nOptions:\n")[2].partition("\n\n")[2]
+    shown = dict(line.split(maxsplit=1) for line in listing.splitlines() if line.startswith(" "))
     summaries = {
         name: (one.help or "").partition("\n\n")[0] for name, one in group.commands.items()
     }
     assert shown == summaries
+
+
+def test_the_first_three_commands_are_on_top() -> None:
+    first_section = bridge.get_help(click.Context(bridge)).split("\n\n")[3].splitlines()
+    assert [line.split()[0] for line in first_section] == ["Start", "discover", "init", "relay"]

@@ -185,7 +185,7 @@ class JournalContract(BoundedJournalContract):
 
     def test_start_now_skips_earlier_commits(self, subject: JournalSubject) -> None:
         if not subject.starts_now:
-            return
+            pytest.skip("the configuration refuses `start: now` for this journal")
         subject.commit(("old", 1))
         reading = Reading(subject, start="now")
         subject.commit(("new", 1))

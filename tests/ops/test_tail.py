@@ -75,3 +75,8 @@ def test_a_long_payload_is_truncated() -> None:
     assert text.count("ä") == 120
     assert text.endswith("…")
     assert "2000 B" in text
+
+
+def test_the_name_of_a_topic_is_accepted_too(shop: Shop) -> None:
+    shop.publish(1)
+    assert "p/1" in shop.bridge("tail", f"{shop.app}.red", "--from-beginning", "--limit", "1").out

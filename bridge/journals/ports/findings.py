@@ -97,6 +97,6 @@ def no_unique_key(table: str, key: Sequence[str]) -> Finding:
     """Return the warning for a table in which two events can have one id and sequence number."""
     return warning(
         f"{table} has no unique index on ({', '.join(key)}): of two events with one id and "
-        "sequence number the second is parked while the first is in the outbox, else dropped",
+        "sequence number the second is parked while the first has a copy, else dropped",
         "name the columns that identify an event under `columns`, or add a unique index",
     )

@@ -136,7 +136,7 @@ class SqlState(StateTable[Conn]):
     def _refuse(self, why: str | None) -> None:
         if why:
             raise OperatorError(
-                f"the outbox of journal {self.display_name} was purged beyond the cursor: {why}",
+                f"the copy table of {self.display_name} was purged beyond the cursor: {why}",
                 "the cursor topic was restored from an older state, or this app's checkpoint in "
                 "bridge_state was deleted; run `bridge cursors reanchor`, "
                 "which publishes the events that the topics lack and the journal still has",

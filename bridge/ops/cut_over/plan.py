@@ -269,7 +269,7 @@ class CutOverPlan:
             if why := health.purge_problem(start.position):
                 raise refusal(
                     self._context.name,
-                    f"a relay has purged the outbox, so not every event can be matched: {why}",
+                    f"a relay has purged the copy table, so not every event can be matched: {why}",
                     "if it is this app's, keep the connector stopped and start the relay; else "
                     f"stop it, and {_REINSTALL}",
                 )

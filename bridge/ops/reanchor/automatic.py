@@ -97,7 +97,7 @@ class _UnattendedReanchorer(Reanchorer):
         # A renumbering would count lost events as deleted.
         if self._comparison.trigger.renumbering is not None:
             raise OperatorError(
-                "no relay of this app has read the database's outbox, so the trigger was installed "
+                "no relay of this app has read the copy table, so the trigger was installed "
                 "again, or the backup predates the first start",
                 "it keeps the published sequence numbers",
                 code="reanchor-refused",

@@ -166,7 +166,7 @@ def _may_predate(
             same = all(topic_ids.get(topic.name) == topic.topic_id for topic in slowest.topics)
             if health.purge_problem(slowest.position if same else position):
                 raise OperatorError(
-                    f"journal {context.name} has `start: now`, its outbox is purged, and the "
+                    f"journal {context.name} has `start: now`, its copy table is purged, and the "
                     "topics may lack events that were in it",
                     "restore the topics with their newest records, or set `start: beginning` and "
                     "run this again, which may also publish the rows from before the start",

@@ -94,7 +94,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "identity", "ok" if status.identity_ok else "MISMATCH"
     yield from _unseen_lines(status)
     if status.outbox is not None:
-        yield "outbox", _outbox_text(status.outbox)
+        yield "copy table", _outbox_text(status.outbox)
     if status.clean_up is not None:
         yield "clean-up", clean_up_text(status.clean_up, now_ms)
     if status.kept_log is not None:

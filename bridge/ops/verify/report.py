@@ -54,7 +54,9 @@ class FindingKind(Enum):
 
     @property
     def label(self) -> str:
-        """The key, with spaces for underscores."""
+        """The name in text: the key, unless that could be mistaken for a topic's compaction."""
+        if self is FindingKind.COMPACTED:
+            return "without a row"
         return self.key.replace("_", " ")
 
 

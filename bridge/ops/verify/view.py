@@ -56,7 +56,11 @@ def report_text(report: Report) -> str:
     counts = f"{report.rows} rows, {report.records} records in its topics"
     lines = [f"journal {report.journal}{bucket}: {counts}", ""]
     width = max(len(kind.key) for kind in FindingKind)
-    lines += [f"  {k.label:<{width}}  {report.count(k):>10}  {k.meaning}" for k in FindingKind]
+    lines += [
+        f"  {kind.label:<{width}}  {report.count(kind):>10}  {kind.meaning}"
+        for kind in FindingKind
+        if kind.is_difference or report.count(kind)
+    ]
     for kind in FindingKind:
         if report.count(kind):
             shown = report.examples(kind)

@@ -205,6 +205,7 @@ class RelayInstance:
         self._failures: dict[int, _Failure] = {}
         self._finished: set[int] = set()
         self._topics: set[str] = set()
+        self._rows = 0
         self._stopping = False
         self._logged_assignment: frozenset[int] | None = None
         self._check_others_at_ms = 0.0
@@ -229,6 +230,11 @@ class RelayInstance:
     def topics(self) -> Sequence[str]:
         """The names of the tag topics used; complete once the instance has stopped."""
         return sorted(self._topics)
+
+    @property
+    def rows(self) -> int:
+        """The rows that it has published or parked; complete once the instance has stopped."""
+        return self._rows
 
     @property
     def trouble(self) -> Trouble:
@@ -362,6 +368,7 @@ class RelayInstance:
 
     def _collect_result(self, shard: int, run: ShardTask) -> None:
         self._topics.update(run.topics)
+        self._rows += run.rows
         error = run.error
         if error is None:
             self._failures.pop(shard, None)

@@ -46,6 +46,11 @@ class ShardTask:
         return self._driver.report
 
     @property
+    def rows(self) -> int:
+        """The rows that it has committed."""
+        return self._driver.rows
+
+    @property
     def published(self) -> bool:
         """Whether it has committed any row."""
         return self._driver.rows > 0

@@ -52,7 +52,7 @@ def test_the_last_line_and_the_json_name_what_was_not_compared(shop: Shop) -> No
     shop.sql("DELETE FROM bridge_events WHERE sequence_nr <= 2")
     assert last_line(shop) == (
         "journal and topics agree in the 3 records that were compared; "
-        "not compared: 2 compacted, 1 not published yet"
+        "not compared: 2 without a row, 1 not published yet"
     )
     assert shop.verify(code=0)["coverage"] == {
         "complete": False,

@@ -91,7 +91,7 @@ class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
         return session.rows(self._sql.get("outbox", statement), params)
 
     def _connect(self) -> MysqlSession:
-        return connect(self._url, f"purging the outbox of journal {self._table.table}")
+        return connect(self._url, f"purging the copy table of {self._table.table}")
 
     def _prepare(self, session: MysqlSession) -> None:
         self._sql = MysqlStatements(self._table, exact_collation(session))

@@ -48,7 +48,7 @@ def check_privileges(session: MysqlSession, ddl: Ddl) -> Iterator[Finding]:
             if privilege == "SELECT" or name == quoted(STATE_TABLE):
                 yield error(what, _INIT, code="database-privilege")
             else:
-                yield warning(f"{what}: published rows stay in the outbox, which grows", _INIT)
+                yield warning(f"{what}: published rows stay in the copy table, which grows", _INIT)
 
 
 def check_temporary_tables(

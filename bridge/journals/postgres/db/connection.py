@@ -141,6 +141,9 @@ def _error(error: psycopg.Error, doing: str, *, reached: bool) -> BridgeError:
     if error.diag.source_function == "check_enable_rls":
         hint = "give the role BYPASSRLS: row level security would hide events from it"
         return SetupError(what, hint, code="journal-unfit")
+    if isinstance(error, psycopg.errors.InsufficientPrivilege) and "pg_signal_backend" in what:
+        hint = "run `GRANT pg_signal_backend TO ROLE` as an administrator, and this command again"
+        return SetupError(what, hint, code="database-privilege")
     if found := postgres.connection_error(error, what, reached=reached):
         return found
     match error:

@@ -110,7 +110,7 @@ class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey])
 
     @contextmanager
     def _session(self) -> Iterator[Connection[TupleRow]]:
-        with database_errors(f"purging the outbox of journal {self._table.display_name}"):
+        with database_errors(f"purging the copy table of {self._table.display_name}"):
             yield self._connected()
 
     def _connect(self) -> Connection[TupleRow]:

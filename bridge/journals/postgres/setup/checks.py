@@ -214,7 +214,7 @@ def check_purge(
         if privileges:
             yield warning(
                 f"role {conn.info.user} lacks {', '.join(privileges)} on {name}: published rows "
-                "stay in the outbox, which grows",
+                "stay in the copy table, which grows",
                 "run `bridge init` with this role as the relay's role",
             )
 

@@ -196,7 +196,8 @@ def _id_problem(value: object) -> str:
     if isinstance(value, str) and value.startswith(STAND_IN_PREFIX):
         return (
             f"its persistence id is NULL, invalid or longer than {MAX_ID_BYTES} bytes "
-            "(255 characters in an outbox on MySQL), or its sequence number is NULL or no integer"
+            "(255 characters with the trigger on MySQL), or its sequence number is NULL or no "
+            "integer"
         )
     value_text = "NULL" if value is None else _quoted(value)
     return f"its persistence id {value_text} is not a valid string of at most {MAX_ID_BYTES} bytes"

@@ -46,7 +46,7 @@ def require_uninterrupted(table: str, system: str, state: Mapping[str, str]) -> 
     found = state.get("system", system)
     if found != system and _database(found) == _database(system):
         raise OperatorError(
-            f"the outbox of journal {table} may lack events: {state.get(CAUSE_KEY)}",
+            f"the copy table of journal {table} may lack events: {state.get(CAUSE_KEY)}",
             "run `bridge cursors reanchor`, which publishes the missed events "
             "that the table still has; if nothing was written meanwhile, add --same-history",
             code="database-changed",

@@ -72,7 +72,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
 
     @contextmanager
     def _session(self) -> Iterator[sqlite3.Connection]:
-        with database_errors(f"purging the outbox of journal {self._state.display_name}"):
+        with database_errors(f"purging the copy table of {self._state.display_name}"):
             if self._conn is not None and file_id(self._path) != self._file:
                 # Side files are found by name, so further writes could damage the new file.
                 raise UnavailableError(

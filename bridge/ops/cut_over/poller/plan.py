@@ -172,7 +172,7 @@ class PollerPlan:
             if why := health.purge_problem(self._start.position):
                 raise refusal(
                     self._context.name,
-                    f"a relay has purged the outbox, so not every row can be matched: {why}",
+                    f"a relay has purged the copy table, so not every row can be matched: {why}",
                     "if it is this app's, keep the poller stopped and start the relay; else stop "
                     "it, and run `bridge uninstall --drop-events` and `bridge init`",
                 )
