@@ -33,7 +33,7 @@ def acknowledge(state: CliState, causes: tuple[str, ...], journal: str | None) -
     context = JournalContext(state.config, name)
     chosen = causes or _CAUSES
     reported = known_losses(context, context.ledger())
-    losses = {one: at_ms for one, at_ms in reported.items() if one.key in chosen}
+    losses = {cause: at_ms for cause, at_ms in reported.items() if cause.key in chosen}
     if BYPASSED_ROWS in chosen and accept_unseen_rows(context):
         click.echo(f"journal {name}: acknowledged the rows that bypassed the trigger")
     elif not losses:

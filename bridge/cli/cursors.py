@@ -44,16 +44,18 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
 
     found = {n: JournalContext(state.config, n).cursors() for n in state.journals(journal)}
     if as_json:
-        shown = {name: [cursor_json(one) for one in cursors] for name, cursors in found.items()}
+        shown = {
+            name: [cursor_json(stored) for stored in cursors] for name, cursors in found.items()
+        }
         click.echo(json.dumps(shown, indent=2))
         return
     for name, cursors in found.items():
         by_id = backfills_by_id(state.config.journals[name])
         if not cursors:
             click.echo(f"journal {name}: no cursor, no relay has committed yet")
-        for one in cursors:
-            click.echo(f"journal {name}, shard {one.cursor.shard} of {one.cursor.shards}")
-            for label, value in cursor_lines(one, by_id=by_id):
+        for stored in cursors:
+            click.echo(f"journal {name}, shard {stored.cursor.shard} of {stored.cursor.shards}")
+            for label, value in cursor_lines(stored, by_id=by_id):
                 click.echo(f"  {label:12}{printable(value)}")
 
 

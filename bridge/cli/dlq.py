@@ -153,7 +153,7 @@ def discard(
 
     name = state.journal(journal)
     found = find_parked(state.config, name, persistence_id)
-    entity = next((one for one in found if one.holds(sequence_nr)), found[0])
+    entity = next((entity for entity in found if entity.holds(sequence_nr)), found[0])
     if sequence_nr != entity.first:
         raise ConfigError(
             f"the first parked event of {persistence_id!r} is {entity.first}, not {sequence_nr}",

@@ -21,7 +21,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     Applications can keep writing meanwhile.
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
-    from bridge.ops import install  # noqa: PLC0415 - slow
+    from bridge.ops import install, install_remarks  # noqa: PLC0415 - slow
     from bridge.ops.check.configuration import trigger_order_remark  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
@@ -32,8 +32,8 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     unchecked = install.replace_purged_start(state.config, name, installer)
     left_out = install.install_journal(state.config, name, installer, relay_role)
     click.echo(f"journal {name}: installed")
-    where = install.placement(state.config.journals[name], installer)
-    other = install.other_installation(state.config, name, installer)
+    where = install_remarks.placement(state.config.journals[name], installer)
+    other = install_remarks.other_installation(state.config, name, installer)
     order = trigger_order_remark(state.config, name)
     for remark in filter(None, (left_out, unchecked, where, other, order)):
         click.echo(f"journal {name}: {remark}")

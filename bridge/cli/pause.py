@@ -67,7 +67,7 @@ def paused_for_command(state: CliState, journal: str) -> Iterator[None]:
     from bridge.ops.pause import relays_paused
 
     with relays_paused(state.config, journal, click.get_current_context().command_path):
-        stays = any(one.name == OPERATOR for one in pause_store(state.config, journal).read())
+        stays = any(pause.name == OPERATOR for pause in pause_store(state.config, journal).read())
         yield
     if stays:
         click.echo("the relays stay paused until `bridge resume`")

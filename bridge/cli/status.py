@@ -27,8 +27,8 @@ def status(state: CliState, journal: str | None, as_json: bool) -> None:
     found = [collect_status(state.config, name) for name in state.journals(journal)]
     now_ms = time.time_ns() // 1_000_000
     if as_json:
-        shown = [status_json(one, now_ms) for one in found]
+        shown = [status_json(status, now_ms) for status in found]
         click.echo(json.dumps({"app": state.config.app, "journals": shown}, indent=2))
     else:
-        click.echo("\n\n".join(status_text(one, now_ms) for one in found))
-    raise click.exceptions.Exit(max(one.exit_code for one in found))
+        click.echo("\n\n".join(status_text(status, now_ms) for status in found))
+    raise click.exceptions.Exit(max(status.exit_code for status in found))

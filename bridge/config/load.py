@@ -65,7 +65,7 @@ def load_hosted_config(
     without_url = _journals_without_url(environ, values, problems)
     urls = [("journals", name, key) for name in without_url for key in ("url", "url_file")]
     unused = {*urls, *environment.origins}
-    unexpanded = [one for one in file.unexpanded if one.path not in unused]
+    unexpanded = [problem for problem in file.unexpanded if problem.path not in unused]
     problems += unexpanded
     origins: dict[KeyPath, str] = file.origins | environment.origins
     for key, origin in list(origins.items()):
@@ -80,8 +80,8 @@ def load_hosted_config(
         config = (PartialConfig if without_url else Config).model_validate(values)
     except ValidationError as error:
         # A value that still holds ${VAR} is invalid for that reason alone.
-        known = {one.path for one in unexpanded}
-        problems += [one for one in explain(error, origins) if one.path not in known]
+        known = {problem.path for problem in unexpanded}
+        problems += [problem for problem in explain(error, origins) if problem.path not in known]
     if problems:
         # Not chained: the validation error keeps the input, secrets included.
         raise config_error(problems)

@@ -307,12 +307,14 @@ def record_violations(
     """Yield the settings that would have no effect, and a registry that is missing."""
     effective = {name: effective_records(shared, journal) for name, journal in journals.items()}
     for key, need in _NEEDS.items():
-        if getattr(shared, key) and not any(getattr(one, key) for one in effective.values()):
+        if getattr(shared, key) and not any(
+            getattr(records, key) for records in effective.values()
+        ):
             yield ("records", key), f"applies to no journal: it needs {need}"
         for name, journal in journals.items():
             if getattr(journal.records, key, None) and not getattr(effective[name], key):
                 yield ("journals", name, "records", key), f"needs {need}"
-    if registry.url is None and any(one.uses_registry for one in effective.values()):
+    if registry.url is None and any(records.uses_registry for records in effective.values()):
         yield (
             ("schema_registry", "url"),
             "is required for records.format avro, and for Avro converters",

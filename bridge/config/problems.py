@@ -48,7 +48,11 @@ def dotted(path: Sequence[str]) -> str:
 
 def config_error(problems: Sequence[Problem]) -> ConfigError:
     """Combine all `problems` into one error."""
-    kind = UrlFileError if any(one.path[-1:] == ("url_file",) for one in problems) else ConfigError
+    kind = (
+        UrlFileError
+        if any(problem.path[-1:] == ("url_file",) for problem in problems)
+        else ConfigError
+    )
     if len(problems) == 1:
         return kind(f"configuration: {problems[0]}", hint=_HINT)
     lines = "".join(f"\n  - {problem}" for problem in problems)

@@ -95,7 +95,11 @@ def _union(members: list[Schema]) -> Schema:
     if others == [{"type": "null"}] and "type" in first:
         types = first["type"] if isinstance(first["type"], list) else [first["type"]]
         return first | {"type": [*types, "null"]}
-    return {"anyOf": [one for member in members for one in member.get("anyOf", [member])]}
+    return {
+        "anyOf": [
+            alternative for member in members for alternative in member.get("anyOf", [member])
+        ]
+    }
 
 
 def _picked(node: Schema, *keys: str) -> Schema:

@@ -158,10 +158,10 @@ def shared_topic_violations(
         for journal in topics
         for path, what in _own_problems(topics[journal], app, journal)
     ]
-    for one, other in combinations(topics, 2):
+    for first, other in combinations(topics, 2):
         found += [
-            ((*max((section(j, key) for j in (other, one)), key=len), key), what)
-            for key, what in _pair_problems(app, topics, one, other)
+            ((*max((section(j, key) for j in (other, first)), key=len), key), what)
+            for key, what in _pair_problems(app, topics, first, other)
         ]
     yield from dict.fromkeys(found)
 
@@ -176,10 +176,10 @@ def _own_problems(topics: Topics, app: str, journal: str) -> Iterator[Violation]
 
 
 def _pair_problems(
-    app: str, topics: Mapping[str, Topics], one: str, other: str
+    app: str, topics: Mapping[str, Topics], name: str, other: str
 ) -> Iterator[tuple[str, str]]:
     """Yield (key, problem) where two journals would write to one topic."""
-    first, second = topics[one], topics[other]
+    first, second = topics[name], topics[other]
     merging = (
         "with several journals it would merge them into one topic: "
         "set it under journals.NAME.topics, with other names for each"
@@ -189,7 +189,7 @@ def _pair_problems(
         yield "map", merging
     if second.all in named:
         yield "all", merging
-    a, b = _around_tag(first.name, app, one), _around_tag(second.name, app, other)
+    a, b = _around_tag(first.name, app, name), _around_tag(second.name, app, other)
     if a == b:
         yield (
             "name",
@@ -200,7 +200,7 @@ def _pair_problems(
     elif _can_collide(a, b) and (first.name == second.name or not (_within(a, b) or _within(b, a))):
         yield (
             "name",
-            f"journals {one} and {other} could share a topic: "
+            f"journals {name} and {other} could share a topic: "
             'separate {journal} from {tag} with "." or "_"',
         )
 
@@ -225,8 +225,8 @@ def _around_tag(template: str, app: str, journal: str) -> tuple[str, str]:
     return before, after
 
 
-def _can_collide(one: tuple[str, str], other: tuple[str, str]) -> bool:
+def _can_collide(first: tuple[str, str], other: tuple[str, str]) -> bool:
     """Check whether two templates can produce the same topic name."""
-    prefixes = one[0].startswith(other[0]) or other[0].startswith(one[0])
-    suffixes = one[1].endswith(other[1]) or other[1].endswith(one[1])
+    prefixes = first[0].startswith(other[0]) or other[0].startswith(first[0])
+    suffixes = first[1].endswith(other[1]) or other[1].endswith(first[1])
     return prefixes and suffixes

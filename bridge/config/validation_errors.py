@@ -39,7 +39,9 @@ _PROPERTY_SECTIONS: Final = (("kafka", "properties"), ("kafka", "property_files"
 def explain(error: ValidationError, origins: Mapping[KeyPath, str]) -> list[Problem]:
     """Convert `error` to problems, without quoting values that may be secret."""
     errors = error.errors()
-    found = [problem for one in errors[:_EXPLAINED_MAX] for problem in _problems(one, origins)]
+    found = [
+        problem for detail in errors[:_EXPLAINED_MAX] for problem in _problems(detail, origins)
+    ]
     more = len(errors) - _EXPLAINED_MAX
     return [*found, Problem(f"and {more} more")] if more > 0 else found
 

@@ -102,7 +102,7 @@ class FilterHistory:
             return TagFilter(tuple(include), tuple(exclude), everything)
 
         found = json.loads(text)
-        earlier = tuple((tag_filter(*one), until) for one, until in found["earlier"])
+        earlier = tuple((tag_filter(*used), until) for used, until in found["earlier"])
         return cls(tag_filter(*found["current"]), found["unknown_until"], earlier)
 
     @property
@@ -172,7 +172,7 @@ class DeletionProof:
         has passed it. Nor is it if a tag filter of that time left it out: widening the filter later
         does not publish earlier events.
         """
-        discarded = [self.discarded[one] for one in self._same_entity(row, self.discarded)]
+        discarded = [self.discarded[entity] for entity in self._same_entity(row, self.discarded)]
         unknown_until = max(history.unknown_until for history in self.histories)
         if number == UNNUMBERED and not discarded:
             number = unknown_until  # as the last event that an earlier release has read
@@ -189,7 +189,7 @@ class DeletionProof:
     def _same_entity(row: OldRow, entities: Collection[str]) -> list[str]:
         """Select the row's entity. A reader may derive another stand-in id than SQL does."""
         if row.persistence_id.startswith(STAND_IN_PREFIX):
-            return [one for one in entities if one.startswith(STAND_IN_PREFIX)]
+            return [entity for entity in entities if entity.startswith(STAND_IN_PREFIX)]
         return [row.persistence_id] if row.persistence_id in entities else []
 
 

@@ -49,8 +49,10 @@ def call_atomically(connection: Any, call: Callable[[Any], object]) -> None:
         return execute(sql, *arguments)
 
     with ExitStack() as block:
-        for one in connections.all():
-            block.enter_context(one.execute_wrapper(watch if one is connection else refuse_writes))
+        for wrapper in connections.all():
+            block.enter_context(
+                wrapper.execute_wrapper(watch if wrapper is connection else refuse_writes)
+            )
         block.enter_context(atomic(connection.alias, savepoint=False))
         finish_here(call(connection))
         if connection.closed_in_transaction:

@@ -74,7 +74,7 @@ def _remedy_without_snapshot(connection: Any) -> str | None:
 
 
 def _rows(connection: Any, models: Sequence[Any]) -> list[list[object]]:
-    return [list(one.objects.using(connection.alias).order_by("pk").values()) for one in models]
+    return [list(model.objects.using(connection.alias).order_by("pk").values()) for model in models]
 
 
 @contextmanager

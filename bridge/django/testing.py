@@ -85,7 +85,7 @@ class _InlineRunner:
     """Stands in for relay and workers. Its progress is in heads, which end with the test's data."""
 
     def __init__(self, projections: Sequence[Projection]) -> None:
-        self._projections = [(one, _alias_of(one)) for one in projections]
+        self._projections = [(projection, _alias_of(projection)) for projection in projections]
         # The router of django-tenants denies shared tables while a tenant is active.
         self._journal = journal_alias() if len(connections.settings) > 1 else DEFAULT_DB_ALIAS
         self._test_blocks = self._open_blocks()
@@ -114,7 +114,7 @@ class _InlineRunner:
             return
         self._is_applying = True
         try:
-            while sum(self._apply_new(*one) for one in self._projections):
+            while sum(self._apply_new(*projection) for projection in self._projections):
                 pass  # handlers may have appended events
         finally:
             self._is_applying = False
@@ -146,7 +146,7 @@ class _InlineRunner:
 
     def _open_blocks(self) -> int:
         """Leave out those of a `TestCase`, which may open after `run_inline` has begun."""
-        return sum(not one._from_testcase for one in connection_of(self._journal).atomic_blocks)
+        return sum(not block._from_testcase for block in connection_of(self._journal).atomic_blocks)
 
 
 def _alias_of(projection: Projection) -> str:

@@ -91,7 +91,7 @@ class TableTracker:
             yield
             return
         offsets = await SqlControl(self._database).offset_rows(projection)
-        is_new = not any(one.next_offset for one in offsets.values())
+        is_new = not any(stored.next_offset for stored in offsets.values())
         expected = {table: rows for table, rows in tables.items() if rows is not None}
         if not is_new:
             await self._require_loaded(projection, expected)

@@ -51,10 +51,10 @@ def _hosts_as_options(url: str) -> str | URL:
     parts = _POSTGRES.fullmatch(url)
     if parts is None or "," not in parts["hosts"]:
         return url
-    hosts = [found for one in parts["hosts"].split(",") if (found := _HOST.fullmatch(one))]
+    hosts = [found for host in parts["hosts"].split(",") if (found := _HOST.fullmatch(host))]
     options = {
-        "host": ",".join(one["host"] for one in hosts),
-        "port": ",".join(str(int(one["port"] or 5432)) for one in hosts),
+        "host": ",".join(host["host"] for host in hosts),
+        "port": ",".join(str(int(host["port"] or 5432)) for host in hosts),
     }
     hostless = f"postgresql{parts['driver'] or ''}://{parts['login'] or ''}{parts['rest']}"
     return make_url(hostless).update_query_dict(options)

@@ -96,9 +96,11 @@ def _topic_record(topic: TopicIdentity) -> Record:
 def _topic(record: Record) -> TopicIdentity:
     switches = tuple(
         PartitionSwitch(
-            one["before"], one["after"], tuple((e["partition"], e["offset"]) for e in one["ends"])
+            switch["before"],
+            switch["after"],
+            tuple((e["partition"], e["offset"]) for e in switch["ends"]),
         )
-        for one in record.get("switches", ())  # earlier schemas lack them
+        for switch in record.get("switches", ())  # earlier schemas lack them
     )
     return TopicIdentity(**{**record, "switches": switches})
 
@@ -176,7 +178,7 @@ def _stats(record: Record) -> DiscoveryStats:
     found = Counter({FoundBy(by): count for by, count in record["found"].items() if count})
     deleted = sum(int(key.removeprefix(_DELETED)) for key in record["found"] if _DELETED in key)
     lateness = LatenessHistogram(
-        tuple((one["up_to_ms"], one["samples"]) for one in record["lateness"])
+        tuple((bucket["up_to_ms"], bucket["samples"]) for bucket in record["lateness"])
     )
     return DiscoveryStats(**{**record, "found": found, "lateness": lateness, "deleted": deleted})
 

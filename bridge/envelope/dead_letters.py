@@ -129,7 +129,7 @@ class ParkingRecords:
         return None
 
     def _state(self, change: ParkingChange) -> Iterator[OutboundRecord]:
-        pid, before = change.persistence_id, {one.key: one for one in change.chunked}
+        pid, before = change.persistence_id, {entity.key: entity for entity in change.chunked}
         for key in (*change.absorbed, change.key):
             after = change.after if key == change.key else None
             yield from starmap(self._entry, entity_entries(key, before.get(key), after))

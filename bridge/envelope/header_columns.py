@@ -28,7 +28,7 @@ def headers_by_record(columns: Sequence[HeaderColumn]) -> list[tuple[Header, ...
     by_record = zip(*map(_headers, columns), strict=True)
     if all(all(column.texts) for column in columns):
         return list(by_record)
-    return [tuple(one for one in headers if one[1] is not None) for headers in by_record]
+    return [tuple(header for header in headers if header[1] is not None) for headers in by_record]
 
 
 def framed_by_record(columns: Sequence[HeaderColumn]) -> list[bytes]:

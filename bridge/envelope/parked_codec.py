@@ -174,7 +174,10 @@ class ParkedLedger:
 
     def entities_of(self, persistence_id: str) -> list[ParkedEntity]:
         """Return the parked entities with this id: the whole id, or some of its aggregate types."""
-        keys = (parking_key(persistence_id, one) for one in (None, *self.aggregate_types))
+        keys = (
+            parking_key(persistence_id, aggregate_type)
+            for aggregate_type in (None, *self.aggregate_types)
+        )
         return [self.entities[key] for key in keys if key in self.entities]
 
     def is_parked(self, persistence_id: str, sequence_nr: int) -> bool:

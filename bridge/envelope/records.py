@@ -269,7 +269,7 @@ class RowEncoder:
         columns = list(zip(*rows, strict=True))
         _, _, payloads, tags, times, *_ = columns
         distinct = set(tags)
-        used = {one: target for one in distinct if (target := targets[one]) is not None}
+        used = {tags: target for tags in distinct if (target := targets[tags]) is not None}
         if len(used) < len(distinct) or not all(payloads) or UnreadableRow in map(type, rows):
             return None
         if self._names.compacted and JSON_NULL in payloads:  # it may be a tombstone

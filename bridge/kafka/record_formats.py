@@ -63,7 +63,7 @@ def formatter_of(
     if columns and (traced := columns.trace_context):
         column = reference(traced).header
         placed = records.debezium.placed_in_headers + records.debezium.placed_in_envelope
-        keep = traced in (columns.headers or ()) or any(one.column == column for one in placed)
+        keep = traced in (columns.headers or ()) or any(part.column == column for part in placed)
         transforms.append(partial(with_trace_headers, column, keep_column=keep))
     record_format: RecordFormat = RawFormat()
     if records.format == "debezium":

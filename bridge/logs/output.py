@@ -68,9 +68,11 @@ def extend_logging(level: str, *, overrides_level: bool) -> None:
         if logger.level == logging.NOTSET or (name == _LOGGER and overrides_level):
             logger.setLevel(threshold)
     root = logging.getLogger()
-    root.handlers = [one for one in root.handlers if one.name != _HANDLER]  # of an earlier call
+    root.handlers = [
+        handler for handler in root.handlers if handler.name != _HANDLER
+    ]  # of an earlier call
     handler = _new_handler(sys.stderr)
-    if consoles := [one for one in root.handlers if _is_console(one)]:
+    if consoles := [handler for handler in root.handlers if _is_console(handler)]:
         handler.addFilter(_is_own)
         for console in consoles:
             console.addFilter(_is_foreign)

@@ -82,7 +82,7 @@ class ClientLogLimit(logging.Filter):
         key, now_s = _NUMBERS.sub("", text)[:_KIND_LENGTH], self._clock_s()
         with self._lock:
             if key not in self._kinds and len(self._kinds) >= _MAX_KINDS:
-                self._kinds = {k: one for k, one in self._kinds.items() if one.until_s > now_s}
+                self._kinds = {k: kind for k, kind in self._kinds.items() if kind.until_s > now_s}
                 key = key if len(self._kinds) < _MAX_KINDS else ""
             kind = self._kinds.get(key)
             if kind is not None and now_s < kind.until_s:

@@ -39,7 +39,7 @@ def acknowledge_losses(context: JournalContext, losses: Losses) -> None:
             raise unfinished(context.name, cursor.resharding)
         return replace(cursor, owner=process_name())
 
-    claimed(next((one.cursor for one in context.cursors()), None))  # refuse before fencing
+    claimed(next((stored.cursor for stored in context.cursors()), None))  # refuse before fencing
     context.require_no_running_relays()
     topic = parked_topic_name(context.config.app, context.name)
     notes = acknowledgement_notes(losses).items()

@@ -94,7 +94,7 @@ class JournalContext:
         topic = cursor_topic_name(self.config.app, self.name)
         shards = range(self.topics.partition_count(topic))
         found = [self.cursor_store(shard).latest_record() for shard in shards]
-        return [one for one in found if one is not None and one.cursor.in_use]
+        return [stored for stored in found if stored is not None and stored.cursor.in_use]
 
     def ledger(self) -> ParkedLedger:
         """Read the parked topic of all shards; empty if it does not exist yet."""

@@ -27,7 +27,7 @@ def replace_purged_start(config: Config, name: str, installer: Installer) -> str
     if not isinstance(installer, HasPurgeableStart) or not installer.is_start_purged():
         return None
     try:
-        cursors = [one.cursor for one in context.cursors()]
+        cursors = [stored.cursor for stored in context.cursors()]
     except BridgeError as e:
         return (
             f"cannot know whether the binary log was purged beyond the cursors ({e.what}); if a "

@@ -18,8 +18,10 @@ def other_installation(config: Config, name: str, installer: Installer) -> str |
     else:
         return None
     objects = installer.objects()
-    has_trigger = any(one.startswith("trigger ") for one in objects)  # on this journal's table
-    if not has_trigger or not any(one.endswith(table) for one in objects):
+    has_trigger = any(
+        description.startswith("trigger ") for description in objects
+    )  # on this journal's table
+    if not has_trigger or not any(description.endswith(table) for description in objects):
         return None
     return (
         f"bridge is also installed for {what}. Unless another journal uses that, stop the writers, "

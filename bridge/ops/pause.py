@@ -46,7 +46,7 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
     if not store.topic_exists():
         ensure_internal_topics(context.topics, config, journal, config.relay.shards)
     now_ms = _now_ms()
-    since_ms = next((one.since_ms for one in store.read() if one.name == OPERATOR), now_ms)
+    since_ms = next((pause.since_ms for pause in store.read() if pause.name == OPERATOR), now_ms)
     store.write(Pause(OPERATOR, operator_name(), reason, since_ms, now_ms + alert_after_ms))
     try:
         context.require_no_running_relays()
@@ -56,7 +56,7 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
             "stop these relays, which may be older than version 0.3.0, or run `bridge resume`",
             code=e.code,
         ) from e
-    if all(one.name == OPERATOR for one in store.active()):  # a command fences by itself
+    if all(pause.name == OPERATOR for pause in store.active()):  # a command fences by itself
         _fence(context, store.partitions())
 
 
@@ -93,13 +93,13 @@ def relays_paused(
     by = name if exclusive else operator_name()
     pause = Pause(name, by, reason, now_ms, now_ms + _COMMAND_ALERT_MS)
     with _leased(store, pause):
-        others = [one for one in store.read() if one.name not in (OPERATOR, name)]
+        others = [pause for pause in store.read() if pause.name not in (OPERATOR, name)]
         if exclusive:
             first = next(iter(store.active()), pause)
             if first.name != name:
                 raise PausedError(f"journal {journal} is paused {first}")
-            others = [one for one in others if not one.is_active(now_ms)]
-        store.remove(one.name for one in others)
+            others = [other for other in others if not other.is_active(now_ms)]
+        store.remove(other.name for other in others)
         yield
 
 

@@ -90,13 +90,13 @@ def uninstall_journal(
         what = f"journal {name} was not uninstalled: {why}"
         raise SetupError(what, _DRAIN, code="events-present")
     unknown = None if at_risk else _lost_earlier(installer, position)
-    if context.journal.install is not None and any("bridge_state" in one for one in before):
+    if context.journal.install is not None and any("bridge_state" in name for name in before):
         unknown = _missed_by_trigger(installer)
     remarks = (unknown, _lost_from_backfill(context, installer), rows.unknown)
     advice = _second_attempt(context)
     installer.uninstall(relay_role, drop_events=drop_events)
     after = set(installer.objects())
-    removed = [one for one in before if one not in after]
+    removed = [name for name in before if name not in after]
     may_have_run = removed or not context.journal.capabilities.has_commit_order
     in_kafka = _left_in_kafka(context, advice) if may_have_run else ()
     return Removal(removed, at_risk, "; ".join(filter(None, remarks)) or None, in_kafka)
@@ -119,7 +119,7 @@ def _check_rows(context: JournalContext, installer: Installer) -> _RowCheck:
         progress, cause = _progress(context), ""
     except BridgeError as e:
         progress, cause = None, f" ({e.what})"
-    if progress and (parked := sum(one.count for one in progress.parked)):
+    if progress and (parked := sum(parked_range.count for parked_range in progress.parked)):
         return _RowCheck(f"{_events(parked)} parked and not published")
     position = progress.cursor.position if progress else None
     # A lost log is no reason to refuse, as in `_lost_earlier`: no relay could publish its rows.
@@ -207,7 +207,9 @@ def _published_position(context: JournalContext) -> Position | None:
 def _at_risk_in_binlog(context: JournalContext, position: Position | None) -> str | None:
     """Do as `_at_risk`, but from the cursor at once: the log before it may span weeks."""
     try:
-        return _describe(context, lambda one: one.open_installer().only_in_log(position))
+        return _describe(
+            context, lambda journal_context: journal_context.open_installer().only_in_log(position)
+        )
     except (SetupError, OperatorError) as e:
         return f"any unpublished events, which cannot be counted ({e.what})"
 
@@ -268,7 +270,7 @@ def _lost_from_backfill(context: JournalContext, installer: Installer) -> str | 
 
 def _missed_by_trigger(installer: Installer) -> str | None:
     try:
-        problem = next((one.what for one in installer.inspect().errors), None)
+        problem = next((finding.what for finding in installer.inspect().errors), None)
     except (SetupError, OperatorError) as e:
         problem = e.what
     return problem and (
@@ -309,7 +311,7 @@ def _only_copies(context: JournalContext, progress: JournalProgress | None) -> i
     with closing(open_verify_source(context.config, context.name, cursor, NoHeads)) as source:
         return sum(
             row.state == RowState.PENDING
-            or any(one.holds(row.sequence_nr) for one in parked.get(row.persistence_id, ()))
+            or any(entity.holds(row.sequence_nr) for entity in parked.get(row.persistence_id, ()))
             for row in source.rows()
             if row.gone
         )
@@ -339,7 +341,7 @@ def _may_hold_events(context: JournalContext, installer: Installer) -> bool:
 
 
 def _has_slot(objects: Sequence[str]) -> bool:
-    return any(one.startswith("replication slot ") for one in objects)
+    return any(description.startswith("replication slot ") for description in objects)
 
 
 def _events(count: int) -> str:

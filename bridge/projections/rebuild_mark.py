@@ -32,8 +32,8 @@ def unmarked(topic_id: str) -> str:
 def events_left(stored: Mapping[tuple[str, int], StoredOffset]) -> int | None:
     """Return how many events an unfinished rebuild has yet to apply; None if there is none."""
     left = [
-        -one.next_offset
-        for (topic, _), one in stored.items()
-        if topic.startswith(JOURNAL_PREFIX) and _MARK in one.topic_id
+        -offset.next_offset
+        for (topic, _), offset in stored.items()
+        if topic.startswith(JOURNAL_PREFIX) and _MARK in offset.topic_id
     ]
     return sum(left) if left else None

@@ -66,7 +66,7 @@ class ResetPlan(NamedTuple):
 
 def without_replays(rows: _Offsets) -> _Offsets:
     """Return the rows that `OffsetStore.stored` shows."""
-    return {tp: one for tp, one in rows.items() if not tp[0].startswith(REPLAY_PREFIX)}
+    return {tp: row for tp, row in rows.items() if not tp[0].startswith(REPLAY_PREFIX)}
 
 
 async def read_replays(store: object, projection: str) -> Replays | None:
@@ -86,29 +86,29 @@ def plan_reset(stored: _Offsets, starts: Mapping[_Partition, PartitionStart]) ->
     """Add a projection's progress to that before earlier resets."""
     is_unfinished = events_left(stored) is not None  # then the offsets are where it was to end
     current = {
-        tp: PartitionStart(one.topic_id, one.next_offset)
-        for tp, one in stored.items()
-        if ":" not in tp[0] and one.next_offset > 0 and not is_unfinished
+        tp: PartitionStart(offset.topic_id, offset.next_offset)
+        for tp, offset in stored.items()
+        if ":" not in tp[0] and offset.next_offset > 0 and not is_unfinished
     }
-    ids = {topic: one.topic_id for (topic, _), one in current.items()}
+    ids = {topic: point.topic_id for (topic, _), point in current.items()}
     reached = {
-        tp: one
-        for tp, one in _reached(stored).items()
-        if ids.get(tp[0], one.topic_id) == one.topic_id
+        tp: point
+        for tp, point in _reached(stored).items()
+        if ids.get(tp[0], point.topic_id) == point.topic_id
     }
-    passed_again = {tp: one.offset for tp, one in current.items() if tp in reached}
-    reached |= {tp: max(one, reached.get(tp, one)) for tp, one in current.items()}
+    passed_again = {tp: point.offset for tp, point in current.items() if tp in reached}
+    reached |= {tp: max(point, reached.get(tp, point)) for tp, point in current.items()}
     rows = {
         (REPLAY_PREFIX, index): PartitionStart(f"{topic}:{partition}:{topic_id}", offset)
         for index, ((topic, partition), (topic_id, offset)) in enumerate(sorted(reached.items()))
     }
     is_recreated = any(
-        tp in starts and unmarked(starts[tp].topic_id) != one.topic_id
-        for tp, one in reached.items()
+        tp in starts and unmarked(starts[tp].topic_id) != point.topic_id
+        for tp, point in reached.items()
     )
     if is_unfinished or is_recreated or (BY_ENTITY, 0) in stored:
         # A row with just the mark of a rebuild from the journal is deleted at its end.
-        mark = next((one.topic_id for tp, one in starts.items() if _is_journal(tp)), "")
+        mark = next((start.topic_id for tp, start in starts.items() if _is_journal(tp)), "")
         rows[BY_ENTITY, 0] = PartitionStart("" if is_recreated else mark, 0)
     return ResetPlan(rows, passed_again)
 
@@ -119,8 +119,8 @@ def _is_journal(tp: _Partition) -> bool:
 
 def _reached(stored: _Offsets) -> dict[_Partition, PartitionStart]:
     reached = {}
-    for (name, _), one in stored.items():
+    for (name, _), offset in stored.items():
         if name == REPLAY_PREFIX:
-            topic, partition, topic_id = one.topic_id.rsplit(":", 2)
-            reached[topic, int(partition)] = PartitionStart(topic_id, one.next_offset)
+            topic, partition, topic_id = offset.topic_id.rsplit(":", 2)
+            reached[topic, int(partition)] = PartitionStart(topic_id, offset.next_offset)
     return reached

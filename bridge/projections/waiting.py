@@ -107,7 +107,9 @@ def _is_in_atomic_block() -> bool:
     db = sys.modules.get("django.db")
     if db is None or not sys.modules["django.conf"].settings.configured:
         return False
-    return any(one.in_atomic_block for one in db.connections.all(initialized_only=True))
+    return any(
+        connection.in_atomic_block for connection in db.connections.all(initialized_only=True)
+    )
 
 
 def _refuse_django_on_gevent() -> None:
@@ -141,18 +143,22 @@ async def _applied(
     """Query an open store; a `SqlStore` for all entities at once."""
     control = require_control(store, "wait_for")
     groups = defaultdict(list)
-    for one in waiters:
-        groups[one.projection, one.tags or None, one.source].append(one)
+    for waiter in waiters:
+        groups[waiter.projection, waiter.tags or None, waiter.source].append(waiter)
     applied = []
     for (projection, tags, source), group in groups.items():
         if isinstance(control, SqlControl):
             reader = control.for_waiters() if beside_worker else control
-            ids = list({one.entity for one in group})
+            ids = list({waiter.entity for waiter in group})
             reached = await reader.reached(projection, ids, tags, source)
-            applied += [one for one in group if reached.get(one.entity, -inf) >= one.sequence_nr]
+            applied += [
+                waiter for waiter in group if reached.get(waiter.entity, -inf) >= waiter.sequence_nr
+            ]
         else:
             has = partial(control.has_applied, projection, tags=tags, source=source)
-            applied += [one for one in group if await has(one.entity.decode(), one.sequence_nr)]
+            applied += [
+                waiter for waiter in group if await has(waiter.entity.decode(), waiter.sequence_nr)
+            ]
     return applied
 
 

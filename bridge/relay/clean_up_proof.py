@@ -144,7 +144,7 @@ class ProofReader:
         return cursor, DeletionProof(
             [first, *filter(None, others)],
             passed if counts else None,
-            {one.persistence_id for one in progress.parked},
+            {parked_range.persistence_id for parked_range in progress.parked},
             discarded,
             self._shared,
             _verified(table),

@@ -103,7 +103,9 @@ class TakeOver:
 
     def _require_same_names(self, topics: Iterable[str]) -> None:
         """A poller does not escape a tag, so consumers may be waiting on another topic."""
-        escaped = {plain: one for one in topics if (plain := self._names.unescaped(one)) != one}
+        escaped = {
+            plain: topic for topic in topics if (plain := self._names.unescaped(topic)) != topic
+        }
         if escaped and (existing := escaped.keys() & self._brokers.topics.existing()):
             plain = min(existing)
             raise OperatorError(
@@ -118,7 +120,7 @@ class TakeOver:
     def _has_others(self, records: Iterable[LogRecord], note: PollerNote) -> bool:
         """Return whether another producer has written one of the records after the note."""
         others = filterfalse(self._is_own, records)
-        return any((one.timestamp_ms or 0) > note.time_ms for one in others)
+        return any((record.timestamp_ms or 0) > note.time_ms for record in others)
 
     def _warn_of_other_producer(
         self, topic: TopicFacts, records: Iterable[LogRecord], note: PollerNote | None
@@ -139,7 +141,9 @@ class TakeOver:
         return possible_tag_topics(self._brokers.topics, self._names, f"{self._config.app}--")
 
     def _keys_and_headers(self, topic: TopicFacts) -> list[LogRecord]:
-        return [one._replace(value=None) for one in last_records(self._brokers.settings, [topic])]
+        return [
+            record._replace(value=None) for record in last_records(self._brokers.settings, [topic])
+        ]
 
     def _require_stopped_poller(self, sent: SentMark, note: PollerNote | None, now: Marks) -> None:
         what: str | None = "`bridge init` ran without this `columns.sent`"
@@ -166,7 +170,7 @@ class TakeOver:
             )
 
     def _require_placement(self, topic: TopicFacts, records: Iterable[LogRecord]) -> None:
-        keys = {(one.key, one.partition) for one in records if one.key}
+        keys = {(record.key, record.partition) for record in records if record.key}
         moved = {
             name: sum(key_hash(key) % topic.partitions != partition for key, partition in keys)
             for name, key_hash in KEY_HASHES.items()
@@ -195,7 +199,10 @@ class TakeOver:
 
     def _names_partitioner(self) -> bool:
         sections = (self._config.topics, self._config.journals[self._name].topics)
-        return any(one is not None and "partitioner" in one.model_fields_set for one in sections)
+        return any(
+            section is not None and "partitioner" in section.model_fields_set
+            for section in sections
+        )
 
 
 def _note_in(table: OutboxTable) -> PollerNote | None:

@@ -203,7 +203,7 @@ class LagMeter:
             found = self._context(config).cursors()
         except UnavailableError:  # the lag matters most while the brokers are down
             return {shard: cursor for shard in shards if (cursor := self._last_known(shard))}
-        by_shard = {one.cursor.shard: one.cursor for one in found}
+        by_shard = {stored.cursor.shard: stored.cursor for stored in found}
         return {shard: by_shard.get(shard) for shard in shards}
 
 
@@ -261,7 +261,9 @@ class LossReader:
         if len(self._stores) < config.relay.shards:
             topic = parked_topic_name(config.app, self._journal)
             partitions = range(self._context(config).topics.partition_count(topic))
-            self._stores = [parked_store(config, self._journal, one) for one in partitions]
+            self._stores = [
+                parked_store(config, self._journal, partition) for partition in partitions
+            ]
         ledger = ParkedLedger()
         for store in self._stores:
             ledger.add(store.follow())

@@ -155,11 +155,11 @@ class RelayMonitor:
             and {**(error_json(last_error[0]) or {}), "at_ms": last_error[1]},
             "relays": None
             if members is None
-            else [{"owner": one.owner, "shards": list(one.shards)} for one in members],
+            else [{"owner": member.owner, "shards": list(member.shards)} for member in members],
             "shards": [
                 _shard_json(shard, led.get(shard), lags.get(shard)) for shard in self._shards
             ],
-            "blockers": None if blockers is None else [asdict(one) for one in blockers],
+            "blockers": None if blockers is None else [asdict(blocker) for blocker in blockers],
             "retained_bytes": journal.kept_log.bytes if journal and journal.kept_log else None,
             "switchover": switchover_json(self._standbys.result.value or ()),
             "bypassed_rows": bypassed,
@@ -199,17 +199,17 @@ class RelayMonitor:
         yield by_shard(
             "lag_records",
             "Committed rows after the shard's cursor, counted in the journal up to a limit.",
-            {shard: one.lag.rows for shard, one in lags.items()},
+            {shard: measured.lag.rows for shard, measured in lags.items()},
         )
         yield by_shard(
             "lag_seconds",
             "Age of the oldest of those rows; 0 without any.",
-            {shard: one.seconds for shard, one in lags.items()},
+            {shard: measured.seconds for shard, measured in lags.items()},
         )
         yield by_shard(
             "lag_measured_timestamp_seconds",
             "When the lag was measured.",
-            {shard: one.at_s for shard, one in lags.items()},
+            {shard: measured.at_s for shard, measured in lags.items()},
         )
         yield by_shard(
             "last_commit_timestamp_seconds",
@@ -265,7 +265,7 @@ class RelayMonitor:
         )
         if facts is None:
             return
-        ages = [one.age_s for one in facts.blockers or () if one.age_s is not None]
+        ages = [blocker.age_s for blocker in facts.blockers or () if blocker.age_s is not None]
         yield single(
             "oldest_inflight_timestamp_seconds",
             "Start of the oldest open transaction that has written to the journal.",
@@ -284,7 +284,7 @@ class RelayMonitor:
         """Return the shards that this process leads now."""
         report = self._process.report
         shards = report.shards.items() if report else ()
-        return {shard: self.activity.commits[shard] for shard, one in shards if one.claimed}
+        return {shard: self.activity.commits[shard] for shard, report in shards if report.claimed}
 
     def _publishes(self, shard: int) -> bool:
         report = self._process.report
@@ -306,7 +306,9 @@ class RelayMonitor:
     def _watched(self) -> dict[int, Cursor | None]:
         """Return the shards whose lag no other process measures, with their cursors if led here."""
         members, owner = self._members.result, self._process.owner
-        elsewhere = {s for one in members.value or () if one.owner != owner for s in one.shards}
+        elsewhere = {
+            s for member in members.value or () if member.owner != owner for s in member.shards
+        }
         led = self._led()
         for shard in elsewhere - led.keys():
             self._outdated[shard] = self.activity.commits.get(shard)
@@ -347,8 +349,12 @@ def _shard_json(shard: int, last: LastCommit | None, lag: MeasuredLag | None) ->
         "late_records": last and last.late_records,
         "parked_entities": last and last.parked_entities,
         "parked": [
-            {"persistence_id": one.persistence_id, "sequence_nr": one.first, "reason": one.reason}
-            for one in (last.parked if last else ())
+            {
+                "persistence_id": entity.persistence_id,
+                "sequence_nr": entity.first,
+                "reason": entity.reason,
+            }
+            for entity in (last.parked if last else ())
         ],
     }
 

@@ -81,4 +81,8 @@ def sqlite_statements(schema: str | None = None, *, counted: bool = False) -> li
         _install(URL.create("sqlite", database=file), schema, counted)
         with closing(sqlite3.connect(file)) as installed:
             statements = list(installed.iterdump())
-    return [one for one in statements if one.startswith(("CREATE", 'INSERT INTO "bridge_'))]
+    return [
+        statement
+        for statement in statements
+        if statement.startswith(("CREATE", 'INSERT INTO "bridge_'))
+    ]

@@ -60,10 +60,10 @@ def make_events(
     """
     stored_id = check_append(persistence_id, after, len(events))
     written = [
-        writer.Event(payload=one)
-        if is_model_class(type(one)) and not isinstance(one, writer.Event)
-        else one
-        for one in events
+        writer.Event(payload=event)
+        if is_model_class(type(event)) and not isinstance(event, writer.Event)
+        else event
+        for event in events
     ]
     received = [
         Event(
@@ -151,7 +151,7 @@ class AsyncProjectionTester:
             Exception: that of the handler, at its first attempt. Its transaction is rolled back.
         """
         projection, events = self._opened().projection, list(events)
-        if wrong := [type(one).__name__ for one in events if not isinstance(one, Event)]:
+        if wrong := [type(event).__name__ for event in events if not isinstance(event, Event)]:
             raise ConfigError(
                 f"apply got {wrong[0]}, not bridge.projections.Event",
                 "build the events with make_events(persistence_id, …)",

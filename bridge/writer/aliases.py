@@ -42,7 +42,7 @@ def nodes_of(schema: object) -> Iterator[_Schema]:
 def fields_of(schema: _Schema) -> Mapping[str, _Schema]:
     """Return the fields of a node by name; most nodes have none."""
     fields = schema["fields"] if schema["type"] in _WITH_FIELDS else {}
-    return fields if isinstance(fields, dict) else {one["name"]: one for one in fields}
+    return fields if isinstance(fields, dict) else {field["name"]: field for field in fields}
 
 
 class _Field(NamedTuple):
@@ -87,7 +87,7 @@ class AliasTranslator:
         if kind == "any" or (kind == "nullable" and value is None):
             return _Translated(value, 0)
         if kind == "literal":
-            expected = [getattr(one, "value", one) for one in schema["expected"]]
+            expected = [getattr(expected, "value", expected) for expected in schema["expected"]]
             return _Translated(value, value not in expected)
         if kind in ("union", "tagged-union"):
             choices = schema["choices"]
@@ -95,7 +95,7 @@ class AliasTranslator:
             tried = (
                 self._walk(c[0] if isinstance(c, tuple) else c, value, config) for c in choices
             )
-            return min(tried, key=lambda one: one.misfits)
+            return min(tried, key=lambda attempt: attempt.misfits)
         if kind == "json" and "schema" in schema and isinstance(value, str):
             inner = self._walk(schema["schema"], json.loads(value), config)
             return _Translated(json.dumps(inner.value), inner.misfits)
@@ -112,15 +112,17 @@ class AliasTranslator:
                 return _Translated(value, len(fields_of(schema)) + 1)
             return self._object(_fields(schema, config), value, config)
         if "values_schema" in schema and isinstance(value, dict):
-            parts = [self._walk(schema["values_schema"], one, config) for one in value.values()]
-            translated: Any = dict(zip(value, (one.value for one in parts), strict=True))
+            parts = [
+                self._walk(schema["values_schema"], member, config) for member in value.values()
+            ]
+            translated: Any = dict(zip(value, (part.value for part in parts), strict=True))
         elif (items := _item_schemas(schema)) and isinstance(value, list):
             last = len(items) - 1
-            parts = [self._walk(items[min(i, last)], one, config) for i, one in enumerate(value)]
-            translated = [one.value for one in parts]
+            parts = [self._walk(items[min(i, last)], item, config) for i, item in enumerate(value)]
+            translated = [part.value for part in parts]
         else:
             return _Translated(value, len(value) + 1 if isinstance(value, dict | list) else 0)
-        return _Translated(translated, sum(one.misfits for one in parts))
+        return _Translated(translated, sum(part.misfits for part in parts))
 
     def _object(self, fields: list[_Field], value: dict[str, Any], config: _Schema) -> _Translated:
         misfits = len(value.keys() ^ {field.written for field in fields})
@@ -150,7 +152,7 @@ def _item_schemas(schema: _Schema) -> list[_Schema]:
         items = schema["items_schema"]
         return items if isinstance(items, list) else [items]
     named_tuple = schema.get("fields") or schema.get("arguments_schema") or ()
-    return [one["schema"] for one in named_tuple]
+    return [field["schema"] for field in named_tuple]
 
 
 def _fields(schema: _Schema, config: _Schema) -> list[_Field]:

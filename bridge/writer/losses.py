@@ -68,8 +68,8 @@ def _losses(value: Any, written: Any, declared: object, config: Mapping[str, Any
         yield from _losses(list(value.values()), list(written.values()), declared, config)
     elif isinstance(value, list | tuple | deque | set | frozenset):
         if isinstance(written, list) and len(written) == len(value):
-            for one, other in zip(value, written, strict=True):
-                yield from _losses(one, other, declared, config)
+            for item, other in zip(value, written, strict=True):
+                yield from _losses(item, other, declared, config)
     elif why := _scalar_loss(value, written, config):
         yield (), why
 
@@ -121,15 +121,17 @@ def _read_as(kind: type, declared: object) -> type:
     choices = list(_choices(declared))
     for members in choices:
         if kind in members:
-            return next(one for one in members if _fields_of(one) == _fields_of(kind))
-    return next((one for members in choices for one in members if issubclass(kind, one)), kind)
+            return next(member for member in members if _fields_of(member) == _fields_of(kind))
+    return next(
+        (member for members in choices for member in members if issubclass(kind, member)), kind
+    )
 
 
 def _choices(annotation: object) -> Iterator[list[type]]:
     """Yield the model classes of each union in an annotation, and each other one by itself."""
     is_union = get_origin(annotation) in (Union, UnionType)
     members = get_args(annotation) if is_union else (annotation,)
-    yield [one for one in members if is_model_class(one)]
+    yield [member for member in members if is_model_class(member)]
     for member in members:
         for argument in get_args(member):
             yield from _choices(argument)
@@ -143,15 +145,21 @@ def _fields_of(kind: Any) -> dict[str, _Field]:
     with suppress(NameError):  # of a class that is defined in a function
         hints = get_type_hints(kind, include_extras=True)
     fields = {}
-    for one in dataclasses.fields(kind):
-        hint = hints.get(one.name, one.type)
-        given = (one.default, *getattr(hint, "__metadata__", ()))
+    for declared in dataclasses.fields(kind):
+        hint = hints.get(declared.name, declared.type)
+        given = (declared.default, *getattr(hint, "__metadata__", ()))
         info = next((part for part in given if isinstance(part, FieldInfo)), None)
-        field = _field(one.name, info, hint) if info else _Field(one.name, hint, None, False)
-        if info is not one.default:
-            default = PydanticUndefined if one.default is dataclasses.MISSING else one.default
-            field = field._replace(default=_default(default, one.default_factory))
-        fields[one.name] = field._replace(is_read=one.init or hasattr(kind, "__post_init__"))
+        field = (
+            _field(declared.name, info, hint) if info else _Field(declared.name, hint, None, False)
+        )
+        if info is not declared.default:
+            default = (
+                PydanticUndefined if declared.default is dataclasses.MISSING else declared.default
+            )
+            field = field._replace(default=_default(default, declared.default_factory))
+        fields[declared.name] = field._replace(
+            is_read=declared.init or hasattr(kind, "__post_init__")
+        )
     return fields
 
 

@@ -167,7 +167,9 @@ class Cursor:
     def identity_of(self, topic: TopicIdentity) -> TopicIdentity | None:
         """Return the cursor's record of the topic with this name and id, if it has one."""
         wanted = (topic.name, topic.topic_id)
-        return next((one for one in self.topics if (one.name, one.topic_id) == wanted), None)
+        return next(
+            (topic for topic in self.topics if (topic.name, topic.topic_id) == wanted), None
+        )
 
     def moved(self, position: Position, rows: int, at_ms: int) -> "Cursor":
         """Return the cursor at `position`, with `rows` added to its row count."""

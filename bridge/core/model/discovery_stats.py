@@ -76,7 +76,7 @@ class DiscoveryStats:
         by, lateness_ms, ahead_ms, given_up, marked_late = zip(*finds, strict=True)
         return cls(
             Counter(by),
-            LatenessHistogram.of([one for one in lateness_ms if one is not None]),
+            LatenessHistogram.of([ms for ms in lateness_ms if ms is not None]),
             given_up=sum(given_up),
             marked_late=sum(marked_late),
             ahead=len(finds) - ahead_ms.count(0),

@@ -78,7 +78,7 @@ class GtidState:
             return GtidState(executed=_by_source(executed))
         if len(self.last) == 1 and self.last[0].domain == gtid.domain:  # runs for every transaction
             return GtidState((gtid,))
-        others = [one for one in self.last if one.domain != gtid.domain]
+        others = [known for known in self.last if known.domain != gtid.domain]
         return GtidState(tuple(sorted([*others, gtid])))
 
     def covers(self, other: "GtidState") -> bool:
@@ -94,7 +94,7 @@ class GtidState:
 
     def earlier(self, transactions: int, floor: "GtidState") -> "GtidState":
         """Return the set rewound by `transactions` in each domain or source, at most to `floor`."""
-        last = {one.domain: one for one in floor.last}
+        last = {gtid.domain: gtid for gtid in floor.last}
         for gtid in self.last:
             lowest = last[gtid.domain].number if gtid.domain in last else 0
             if gtid.number - transactions > lowest:

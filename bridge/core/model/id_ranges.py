@@ -42,7 +42,7 @@ class IdRanges:
         return bool(self.ranges)
 
     def __contains__(self, id_: int) -> bool:
-        at = bisect_right(self.ranges, id_, key=lambda one: one[0]) - 1
+        at = bisect_right(self.ranges, id_, key=lambda id_range: id_range[0]) - 1
         return at >= 0 and id_ <= self.ranges[at][1]
 
     @property

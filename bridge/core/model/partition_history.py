@@ -26,18 +26,18 @@ class PartitionHistory:
     """
 
     def __init__(self, topic: TopicIdentity, cursors: Iterable[Cursor]) -> None:
-        stored = [(cursor, one) for cursor in cursors if (one := cursor.identity_of(topic))]
+        stored = [(cursor, history) for cursor in cursors if (history := cursor.identity_of(topic))]
         # A cursor that was read later than the topic's metadata may be ahead of it.
-        self._partitions = max([topic.partitions, *(one.partitions for _, one in stored)])
-        self._switches = sorted({switch for _, one in stored for switch in one.switches})
+        self._partitions = max([topic.partitions, *(history.partitions for _, history in stored)])
+        self._switches = sorted({switch for _, history in stored for switch in history.switches})
         self._ends: dict[int, list[tuple[int, int]]] = {}
         for switch in self._switches:
             for partition, end in switch.offsets:
                 self._ends.setdefault(partition, []).append((end, switch.before))
         self.unaccepted = {
-            partition: one.partitions
-            for cursor, one in stored
-            if one.partitions < self._partitions
+            partition: history.partitions
+            for cursor, history in stored
+            if history.partitions < self._partitions
             for partition in range(cursor.shard, self._partitions, cursor.shards)
         }
         earlier = (switch.before for switch in self._switches)

@@ -86,12 +86,12 @@ class RunChunks:
             return RunChunks(self.earlier, chunk)
         if chunk.first > self.last.first:
             return RunChunks((*self.earlier, self.last), chunk)
-        others = (one for one in self.earlier if one.first != chunk.first)
+        others = (run for run in self.earlier if run.first != chunk.first)
         return RunChunks(tuple(sorted([*others, chunk], key=_FIRST)), self.last)
 
     def without(self, first: int) -> "RunChunks | None":
         """Remove the chunk that starts with a number; None if no other is left."""
-        return RunChunks.of(one for one in self if one.first != first)
+        return RunChunks.of(run for run in self if run.first != first)
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,8 +143,8 @@ def with_number(runs: Runs | ChunkedRuns, number: int) -> Runs | ChunkedRuns:
         head, changed = head[:MAX_RUNS], head[MAX_RUNS:]
     else:
         changed = joined_runs([*chunk.runs, (number, number)])
-    for one in _cut(changed):
-        chunks = chunks.put(one)
+    for run in _cut(changed):
+        chunks = chunks.put(run)
     return ChunkedRuns(head, chunks)
 
 

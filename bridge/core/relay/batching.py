@@ -118,7 +118,9 @@ Encoded = EncodedRow[R] | EncodedBlock[R]
 
 def single_rows(encoded: Iterable[Encoded[R]]) -> list[EncodedRow[R]]:
     """Replace each block by its rows."""
-    return [row for one in encoded for row in (one if isinstance(one, EncodedBlock) else (one,))]
+    return [
+        row for part in encoded for row in (part if isinstance(part, EncodedBlock) else (part,))
+    ]
 
 
 @dataclass(frozen=True, slots=True)

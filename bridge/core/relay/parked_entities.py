@@ -109,20 +109,22 @@ class ParkedEntities(Generic[R]):
             return self.entities.get(pid)
         if (own := self._type_of(row)) is not None:
             return self.entities.get((pid, own))
-        parts = sorted((self.entities[key] for key in self.keys[pid]), key=lambda one: one.first)
+        parts = sorted(
+            (self.entities[key] for key in self.keys[pid]), key=lambda entity: entity.first
+        )
         tags = row.source.tags if row.source else ()
-        apart = all(self._is_separate(one.aggregate_type) for one in parts)
-        if row.problem is None and apart and not any(one.aggregate_type in tags for one in parts):
+        apart = all(self._is_separate(part.aggregate_type) for part in parts)
+        if row.problem is None and apart and not any(part.aggregate_type in tags for part in parts):
             return None
         # After a change of the routing, other types may have overtaken them in their topic.
-        late = [one.order_from for one in parts if one.order_from > one.first]
-        late += [] if apart else [one.last + 1 for one in parts]
+        late = [part.order_from for part in parts if part.order_from > part.first]
+        late += [] if apart else [part.last + 1 for part in parts]
         return ParkedEntity(
             pid,
-            chunked(joined_runs(run for one in parts for run in one.waiting)),
+            chunked(joined_runs(run for part in parts for run in part.waiting)),
             max(late, default=parts[0].order_from),
             parts[0].reason,
-            min(one.parked_at_ms for one in parts),
+            min(part.parked_at_ms for part in parts),
             reason_code=parts[0].reason_code,
         )
 
@@ -242,7 +244,9 @@ class ParkedEntities(Generic[R]):
 
     def _with_chunked(self, change: ParkingChange) -> ParkingChange:
         before = map(self.entities.get, (change.key, *change.absorbed))
-        return change._replace(chunked=tuple(one for one in before if one and one.chunks))
+        return change._replace(
+            chunked=tuple(entity for entity in before if entity and entity.chunks)
+        )
 
     def _stuck(self, entity: ParkedEntity, read: ParkedRead[R]) -> ParkedEntity:
         """Return the entity with the reason why its first waiting event was not released."""

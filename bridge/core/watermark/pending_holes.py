@@ -138,4 +138,4 @@ class PendingHoles:
         if not self._known:
             return ()
         due = [(pid, hole) for pid, hole in self._known.items() if hole.check_at_ms <= now_ms]
-        return sorted(due, key=lambda one: one[1].check_at_ms)[:limit]
+        return sorted(due, key=lambda item: item[1].check_at_ms)[:limit]

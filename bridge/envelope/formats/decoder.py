@@ -22,7 +22,8 @@ FetchSchema = Callable[[int, str], AvroSchema]
 """Returns the schema with this id and fingerprint, blocking; or raises a `BridgeError`."""
 
 _TYPED, _DEBEZIUM = (
-    (FORMAT_HEADER, one.name.encode()) for one in (TypedAvroFormat, DebeziumFormat)
+    (FORMAT_HEADER, record_format.name.encode())
+    for record_format in (TypedAvroFormat, DebeziumFormat)
 )
 
 

@@ -104,7 +104,7 @@ class ShapedFormat(RecordFormat):
         if len(names) > _MAX_HEADER_COLUMNS:
             return None
         try:
-            placed = [HeaderColumn(name, one.as_headers(block)) for name, one in self._headers]
+            placed = [HeaderColumn(name, part.as_headers(block)) for name, part in self._headers]
             payloads: list[Any] = [row.payload for row in rows]
             values, wrappings = self._value.write_block(block) if self._value else (payloads, [])
         except UnencodableError:

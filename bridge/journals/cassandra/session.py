@@ -238,7 +238,10 @@ def _no_host(error: NoHostAvailable, where: str) -> BridgeError:
     failures = list(error.errors.values()) if error.errors else [error]
     what = f"{where}: no node can be used: {'; '.join(sorted(set(map(str, failures))))}"
     # A node also fails a login while it cannot read the replicas of system_auth.
-    if any(isinstance(one, AuthenticationFailed) for one in failures) and _NO_REPLICAS not in what:
+    if (
+        any(isinstance(failure, AuthenticationFailed) for failure in failures)
+        and _NO_REPLICAS not in what
+    ):
         return refused("database-login", what)
     if "IP address mismatch" in what:
         hint = "nodes are verified by IP address: set ssl_server_name to a name in the certificate"

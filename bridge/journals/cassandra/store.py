@@ -93,7 +93,9 @@ class CassandraStore:
         self._connected()
         responses = (self._thorough if thorough else self._ordinary).read(ranges, limits)
         if self.indexed and isinstance(self._index, TagIndex):
-            self._index.add_tags({tag for one in responses for row in one.rows for tag in row.tags})
+            self._index.add_tags(
+                {tag for response in responses for row in response.rows for tag in row.tags}
+            )
         return responses
 
     def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:

@@ -91,13 +91,15 @@ class StreamShards:
     def read_up_to_ms(self) -> int | None:
         """The time up to which all shards are read; None if they are caught up."""
         times = [
-            one.read_up_to_ms for one in self._followed.values() if one.read_up_to_ms is not None
+            shard.read_up_to_ms
+            for shard in self._followed.values()
+            if shard.read_up_to_ms is not None
         ]
         return min(times, default=None)
 
     def delivered_ms(self) -> int:
         """Return a time such that the records of all events that were written before are read."""
-        complete_to_ms = min((one.complete_to_ms for one in self._followed.values()), default=0)
+        complete_to_ms = min((shard.complete_to_ms for shard in self._followed.values()), default=0)
         return complete_to_ms - _FRESH_MS  # it is compared with the writers' clocks
 
     def poll(self, keys: list[IndexKey], threads: Executor, now_ms: int, *, all_: bool) -> None:
@@ -108,8 +110,8 @@ class StreamShards:
         if now_ms >= self._list_at_ms:
             self._list(now_ms)
         read_up_to_ms = self.read_up_to_ms
-        due = [one for one in self._followed.values() if now_ms >= one.poll_at_ms]
-        due = [one for one in due if all_ or one.read_up_to_ms == read_up_to_ms]
+        due = [shard for shard in self._followed.values() if now_ms >= shard.poll_at_ms]
+        due = [shard for shard in due if all_ or shard.read_up_to_ms == read_up_to_ms]
         list(threads.map(partial(self._read, keys, now_ms), due))
         if not self._ended.isdisjoint(self._followed):
             self._list(now_ms)  # children are next
@@ -117,8 +119,8 @@ class StreamShards:
     def skip(self) -> None:
         """Skip everything up to the next `poll`."""
         listed, _ = self._describe()
-        self._ended = {one["ShardId"] for one in listed if _is_closed(one)}
-        names = [one["ShardId"] for one in listed if not _is_closed(one)]
+        self._ended = {shard["ShardId"] for shard in listed if _is_closed(shard)}
+        names = [shard["ShardId"] for shard in listed if not _is_closed(shard)]
         self._followed = {name: _Shard(name, "LATEST") for name in names}
 
     def _describe(self) -> tuple[Sequence[Mapping[str, Any]], str]:
@@ -136,15 +138,17 @@ class StreamShards:
         """Follow the shards whose parents are fully read, or expired."""
         self._list_at_ms = 0  # if this fails, it is repeated first next time
         listed, status = self._describe()
-        self._ended &= {one["ShardId"] for one in listed}
-        unread = {one["ShardId"]: one for one in listed if one["ShardId"] not in self._ended}
+        self._ended &= {shard["ShardId"] for shard in listed}
+        unread = {
+            shard["ShardId"]: shard for shard in listed if shard["ShardId"] not in self._ended
+        }
         if status == "DISABLED" and not unread:
             raise UnavailableError(
                 f"the stream of table {self._table.name} was switched off",
                 "check that the table has a stream; without one only sweeps find events",
                 code="database-unavailable",
             )
-        names = [name for name, one in unread.items() if one.get("ParentShardId") not in unread]
+        names = [name for name, shard in unread.items() if shard.get("ParentShardId") not in unread]
         self._followed = {name: self._followed.get(name, _Shard(name)) for name in names}
         for name, shard in self._followed.items():
             shard.closed = _is_closed(unread[name])

@@ -70,7 +70,7 @@ class EntityLister:
             positions = [_ScanPosition(*position) for position in json.loads(after)]
         with dynamodb_errors("listing entities"):
             found = list(self._threads.map(self._page, positions))
-            throttles = [one for one in found if isinstance(one, ClientError)]
+            throttles = [page for page in found if isinstance(page, ClientError)]
             self._throttles = self._throttles + 1 if len(throttles) == len(found) else 0
             if self._throttles > _MAX_THROTTLES:
                 raise throttles[0]

@@ -137,7 +137,10 @@ def find(client: Any, table: DynamodbTable) -> TableDescription | None:
             found = client.describe_table(TableName=table.name)["Table"]
         except client.exceptions.ResourceNotFoundException:
             return None
-    types = {one["AttributeName"]: one["AttributeType"] for one in found["AttributeDefinitions"]}
+    types = {
+        attribute["AttributeName"]: attribute["AttributeType"]
+        for attribute in found["AttributeDefinitions"]
+    }
     names = [key["AttributeName"] for key in found["KeySchema"]]
     stream = found.get("StreamSpecification", {})
     streams = stream.get("StreamEnabled", False)
@@ -147,7 +150,7 @@ def find(client: Any, table: DynamodbTable) -> TableDescription | None:
         identity=f"{found['TableArn']}@{created_ms}",
         keys=tuple((name, types[name]) for name in names),
         stream=found["LatestStreamArn"] if streams else None,
-        indexes=frozenset(one["IndexName"] for one in found.get("GlobalSecondaryIndexes", ())),
+        indexes=frozenset(index["IndexName"] for index in found.get("GlobalSecondaryIndexes", ())),
         has_images=streams and stream.get("StreamViewType", "").startswith("NEW_"),
     )
 

@@ -34,7 +34,7 @@ class GenericInstaller(Installer):
         _refuse_role(relay_role)
         with self._session() as session, session.transaction() as connection:
             tables = self._tables.metadata.sorted_tables
-            return [str(CreateTable(one).compile(connection)).strip() for one in tables]
+            return [str(CreateTable(table).compile(connection)).strip() for table in tables]
 
     def install(self, relay_role: str | None) -> None:
         _refuse_role(relay_role)
@@ -49,9 +49,9 @@ class GenericInstaller(Installer):
         kept = "" if drop_events else " -- only if it is empty"
         with self._session() as session, session.transaction() as connection:
             events, *others, state = (
-                str(DropTable(one).compile(connection)).strip()
-                for one in (self._tables.events, self._tables.counter, self._tables.state)
-                if one is not None
+                str(DropTable(table).compile(connection)).strip()
+                for table in (self._tables.events, self._tables.counter, self._tables.state)
+                if table is not None
             )
             return [events + kept, *others, f"{state} -- only if nothing else is in it"]
 

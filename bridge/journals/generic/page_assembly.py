@@ -80,12 +80,12 @@ def portions(ids: IdRanges, at_once: int = IDS_AT_ONCE) -> Iterator[IdRanges]:
     """Split ids into groups of at most `at_once` or a single larger range, the highest first."""
     taken: list[IdRange] = []
     room = at_once
-    for one in reversed(ids.ranges):
-        size = one[1] - one[0] + 1
+    for id_range in reversed(ids.ranges):
+        size = id_range[1] - id_range[0] + 1
         if taken and size > room:
             yield IdRanges(tuple(reversed(taken)))
             taken, room = [], at_once
-        taken.append(one)
+        taken.append(id_range)
         room -= size
     if taken:
         yield IdRanges(tuple(reversed(taken)))

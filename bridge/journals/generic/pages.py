@@ -64,7 +64,7 @@ class GenericPageReader:
         id_ = self._events.ordering
         found = select(id_).where(_is_one_of(id_, ids)).order_by(id_).limit(limit)
         with self._session.transaction() as connection:
-            return [int(one) for one in connection.execute(found).scalars()]
+            return [int(row_id) for row_id in connection.execute(found).scalars()]
 
     def _read(
         self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits
@@ -143,5 +143,5 @@ def _is_one_of(id_: ColumnElement[int], ids: IdRanges) -> ColumnElement[bool]:
     if ids.size > IDS_AT_ONCE:
         [(first, last)] = ids.ranges
         return id_.between(first, last)
-    numbers = (str(one) for first, last in ids.ranges for one in range(first, last + 1))
+    numbers = (str(row_id) for first, last in ids.ranges for row_id in range(first, last + 1))
     return id_.bool_op("IN")(literal_column(f"({', '.join(numbers)})"))

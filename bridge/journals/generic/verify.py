@@ -89,7 +89,7 @@ class GenericSource:
         self._session.close()
 
     def _among(self, entities: Sequence[bytes]) -> ColumnElement[bool]:
-        texts = [text for one in entities if (text := text_of(one)) is not None]
+        texts = [text for entity in entities if (text := text_of(entity)) is not None]
         return self._events.c.persistence_id.in_(texts)
 
     def _bounded(self, name: str, max_bytes: int) -> tuple[ColumnElement[Any], ColumnElement[Any]]:

@@ -116,7 +116,7 @@ class MemoryGaps:
     def _by_id(self) -> list[tuple[int, JournalRow]]:
         with self._database.lock:
             found = [(int(s.row.place[0]), s.row) for s in self._database.rows()]
-        return sorted(found, key=lambda one: one[0])
+        return sorted(found, key=lambda entry: entry[0])
 
     def _require_connected(self) -> None:
         if self._life != self._database.lives:

@@ -22,7 +22,7 @@ class _MemoryState:
         return str(database.flushed)
 
     def missing_log(self, database: MemoryDatabase, timeline: int, log: str) -> str | None:
-        ends = [at for one, at in database.history.items() if one >= timeline]
+        ends = [at for ended, at in database.history.items() if ended >= timeline]
         end = min(ends, default=-1)  # a later failover may have lost more
         return None if end >= int(log) else f"it has that timeline up to {end}, not up to {log}"
 

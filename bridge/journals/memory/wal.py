@@ -42,8 +42,8 @@ class MemoryWalJournal(MemoryReader):
     def _rows(self) -> Iterator[JournalRow]:
         """Yield the durable rows in commit order, each with its sort key."""
         for lsn, stored in enumerate(self._database.durable()):
-            for number, one in enumerate(stored, start=1):
-                yield one.row._replace(place=self._sort_key(lsn, number))
+            for number, row in enumerate(stored, start=1):
+                yield row.row._replace(place=self._sort_key(lsn, number))
 
     def _after(self, transactions: int) -> WalPosition | BinlogPosition:
         return WalPosition(transactions)

@@ -130,8 +130,8 @@ class MongodbStore:
             found = found.sort(self._collection.time_index).limit(limit)
             documents = list(found)
         keys = [
-            (_whole(one[time]), entity, number)
-            for one, (entity, number) in zip(documents, self._keys(documents), strict=True)
+            (_whole(document[time]), entity, number)
+            for document, (entity, number) in zip(documents, self._keys(documents), strict=True)
         ]
         return IndexRead(keys, keys[-1] if len(keys) == limit else None)
 

@@ -47,7 +47,11 @@ class Inspection:
     @property
     def errors(self) -> tuple[Finding, ...]:
         """The errors with which the relay must not start."""
-        return tuple(one for one in self.findings if one.severity == "error" and one.stops_relay)
+        return tuple(
+            finding
+            for finding in self.findings
+            if finding.severity == "error" and finding.stops_relay
+        )
 
     @property
     def warnings(self) -> tuple[Finding, ...]:
@@ -56,7 +60,7 @@ class Inspection:
     @property
     def error_code(self) -> ErrorCode:
         """The code for all errors. A server that is not the primary may be so only for now."""
-        codes = {one.code for one in self.errors}
+        codes = {finding.code for finding in self.errors}
         return "database-not-primary" if "database-not-primary" in codes else "journal-unfit"
 
     def require_fit(self) -> None:

@@ -63,7 +63,12 @@ class PurgeCheckpoint:
 
         Published rows are kept for at least `retention_ms`, and at most twice as long.
         """
-        waiting = tuple(sorted((one.persistence_id, one.first, one.last) for one in parked))
+        waiting = tuple(
+            sorted(
+                (parked_range.persistence_id, parked_range.first, parked_range.last)
+                for parked_range in parked
+            )
+        )
         if retention_ms == 0:
             return PurgeCheckpoint(self.life, self.system, position, waiting)
         if self.later is None or now_ms < self.later_at_ms:  # the clock was set back

@@ -37,8 +37,8 @@ class S3Discovery:
         limit = min(limit, LISTED_MAX)
         start_after = "" if after is None else IndexEntry(*after).key
         listed = self._objects.listed(IndexEntry.of, INDEX, start_after, limit)
-        entries = list(takewhile(lambda one: one.time_ms <= until_ms, islice(listed, limit)))
-        ids = self._ids(one.name for one in entries)
+        entries = list(takewhile(lambda entry: entry.time_ms <= until_ms, islice(listed, limit)))
+        ids = self._ids(entry.name for entry in entries)
         keys = sorted((time_ms, ids[name], last) for time_ms, name, last in entries if name in ids)
         return IndexRead(keys, entries[-1][:] if len(entries) == limit else None)
 
@@ -51,8 +51,8 @@ class S3Discovery:
         listed = self._objects.listed(ListedAppend.of, EVENTS, start_after, LISTED_MAX)
         appends = list(islice(listed, LISTED_MAX))
         last: dict[str, int] = {}
-        for one in appends:
-            last.setdefault(one.name, one.last)
+        for append in appends:
+            last.setdefault(append.name, append.last)
         entities = [(pid, last[name]) for name, pid in self._ids(last).items()]
         return EntitiesListed(entities, appends[-1].name if len(appends) == LISTED_MAX else "")
 

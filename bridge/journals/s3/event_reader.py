@@ -48,7 +48,7 @@ class _PendingRead(NamedTuple):
     def finish(self) -> tuple[list[JournalRow], bool]:
         """Wait for all rows; return them, and whether more can be read."""
         rows = list(self.rows)
-        for further in [one.result() for one in self.coming]:
+        for further in [future.result() for future in self.coming]:
             if further is None:
                 return rows, False
             rows += further
@@ -92,12 +92,12 @@ class S3EventReader:
         if first > wanted.last or room <= 0:
             return _PendingRead(rows, [], first <= wanted.last)
         coming: list[Future[list[JournalRow] | None]] = []
-        for one in self._appends(name, first, wanted.last, room + 1):
+        for append in self._appends(name, first, wanted.last, room + 1):
             if room <= 0 or room_bytes < 0:
                 return _PendingRead(rows, coming, True)
-            coming.append(self._threads.submit(read, one.first))
-            room -= one.last - max(one.first, first) + 1
-            room_bytes -= one.size
+            coming.append(self._threads.submit(read, append.first))
+            room -= append.last - max(append.first, first) + 1
+            room_bytes -= append.size
         return _PendingRead(rows, coming, False)
 
     def _appends(self, name: str, first: int, last: int, count: int) -> Sequence[ListedAppend]:
@@ -109,17 +109,20 @@ class S3EventReader:
         """
         near = min(last, first + count - 1)
         found = self._lowest(name, first, near, count)
-        if near == last or sum(one.last - max(one.first, first) + 1 for one in found) >= count:
+        if (
+            near == last
+            or sum(append.last - max(append.first, first) + 1 for append in found) >= count
+        ):
             return found
         return self._lowest(name, first, last, count)
 
     def _lowest(self, name: str, first: int, last: int, count: int) -> Sequence[ListedAppend]:
         found: deque[ListedAppend] = deque(maxlen=count)
         folder, after = entity_folder(name), append_key(name, last + 1)
-        for one in self._objects.listed(ListedAppend.of, folder, after, last - first + 1):
-            if one.last >= first:
-                found.appendleft(one)
-            if one.first <= first:
+        for append in self._objects.listed(ListedAppend.of, folder, after, last - first + 1):
+            if append.last >= first:
+                found.appendleft(append)
+            if append.first <= first:
                 break
         return found
 

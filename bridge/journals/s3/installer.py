@@ -64,7 +64,10 @@ class S3Installer(Installer):
                 *rules.commands(rules.without_expiry()),
                 f"aws s3 rm {objects.url(MANIFEST)}",
             ]
-        return [one if drop_events else f"{one} # only if there are no events" for one in commands]
+        return [
+            command if drop_events else f"{command} # only if there are no events"
+            for command in commands
+        ]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         """Delete the manifest last, because it proves that the folders are bridge's."""

@@ -119,5 +119,7 @@ def _prefix(rule: _Rule) -> str:
 
 def _removes_objects(rule: _Rule) -> bool:
     expires = any(key in rule.get("Expiration", ()) for key in ("Days", "Date"))
-    archives = any(one.get("StorageClass") in _ARCHIVES for one in rule.get("Transitions", ()))
+    archives = any(
+        transition.get("StorageClass") in _ARCHIVES for transition in rule.get("Transitions", ())
+    )
     return rule["Status"] == "Enabled" and (expires or archives)

@@ -90,7 +90,11 @@ class S3Store:
         """Sample the entities of one listing."""
         ranges = [EventRange(pid, 1, last) for pid, last in self.entities("").entities]
         limits = PageLimits(min(row_limit, LISTED_MAX), _SAMPLE_BYTES)
-        return (row.tags for one in self.read(ranges, limits, thorough=False) for row in one.rows)
+        return (
+            row.tags
+            for response in self.read(ranges, limits, thorough=False)
+            for row in response.rows
+        )
 
     def interrupt(self) -> None:
         """Do nothing: every request has a short time-out."""

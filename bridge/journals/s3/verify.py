@@ -53,7 +53,7 @@ class S3Source(UnorderedSource):
 
     def entities(self) -> Iterator[bytes]:
         with s3_errors(self._doing):
-            for name, appends in groupby(self._appends(EVENTS), lambda one: one.name):
+            for name, appends in groupby(self._appends(EVENTS), lambda entry: entry.name):
                 if (persistence_id := persistence_id_of(name)) is not None:
                     yield persistence_id.encode()
                 else:
@@ -88,7 +88,7 @@ class S3Source(UnorderedSource):
             document = json.loads(found.body)
             numbered = enumerate(document["events"], append.first)
             pid = str(document["persistence_id"])
-            rows = (converted(pid, nr, partial(_row, pid, nr), one) for nr, one in numbered)
+            rows = (converted(pid, nr, partial(_row, pid, nr), append) for nr, append in numbered)
             return [self.stored(row) for row in rows]
         except (KeyError, RecursionError, TypeError, ValueError) as e:
             raise OperatorError(
@@ -108,7 +108,10 @@ def _row(persistence_id: str, number: int, event: Any) -> JournalRow:
 def _blocks(appends: Iterator[ListedAppend]) -> Iterator[list[ListedAppend]]:
     block: list[ListedAppend] = []
     for append in appends:
-        if len(block) == _BLOCK or sum(one.size for one in block) + append.size > _BLOCK_BYTES:
+        if (
+            len(block) == _BLOCK
+            or sum(append.size for append in block) + append.size > _BLOCK_BYTES
+        ):
             yield block
             block = []
         block.append(append)

@@ -183,7 +183,7 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
     def prepare_receipts(self, events: Sequence[JournalRow]) -> Callable[[], None]:
         ids = [dict(event.metadata).get(self._id_header, "") for event in events]
         if not "".join(ids).isprintable():  # a bad id must not fail the others' receipts
-            ids = [_UNSENDABLE.sub("?", one) for one in ids]
+            ids = [_UNSENDABLE.sub("?", event_id) for event_id in ids]
         keys, numbers, payloads, _, times_ms, *_ = zip(*events, strict=True)
         encoded = self._encode(ids, keys, payloads, numbers)
         is_kept = self._age_ms >= _BUNDLED_FROM_AGE_MS

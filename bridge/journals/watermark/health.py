@@ -129,8 +129,8 @@ def _all_events(store: UnorderedStore, wanted: list[EventRange]) -> Iterator[Jou
         responses = store.read(wanted, _PAGE, thorough=False)
         yield from chain.from_iterable(response.rows for response in responses)
         rests = [
-            one._replace(first=response.rows[-1].sequence_nr + 1)
-            for one, response in zip(wanted, responses, strict=False)
-            if response.more and response.rows and response.rows[-1].sequence_nr < one.last
+            event_range._replace(first=response.rows[-1].sequence_nr + 1)
+            for event_range, response in zip(wanted, responses, strict=False)
+            if response.more and response.rows and response.rows[-1].sequence_nr < event_range.last
         ]
         wanted = rests + wanted[len(responses) :]

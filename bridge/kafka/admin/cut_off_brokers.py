@@ -87,7 +87,11 @@ class BrokerSurvey:
         responses = self._ask({*seeds, *self._known.values()})
         responses |= self._ask(set(self._known.values()) - responses.keys())
         # A bootstrap address may be an alias or a load balancer.
-        lists = {one: listed for one in self._known.values() if (listed := responses.get(one))}
+        lists = {
+            address: listed
+            for address in self._known.values()
+            if (listed := responses.get(address))
+        }
         if not lists:
             return None
         view = current_view(lists)
@@ -97,8 +101,10 @@ class BrokerSurvey:
 
     def _ask(self, addresses: Collection[str]) -> dict[str, frozenset[str]]:
         """Return the brokers that each address lists; none if it does not respond."""
-        requests = {one: in_background(partial(self._metadata, one)) for one in addresses}
-        return {one: self._note(request.result()) for one, request in requests.items()}
+        requests = {
+            address: in_background(partial(self._metadata, address)) for address in addresses
+        }
+        return {address: self._note(request.result()) for address, request in requests.items()}
 
     def _metadata(self, address: str) -> ClusterMetadata | None:
         try:
@@ -117,7 +123,9 @@ class BrokerSurvey:
         self._cluster_id = self._cluster_id or cluster.cluster_id
         if cluster.cluster_id != self._cluster_id:  # another cluster has got a former address
             return frozenset()
-        listed = {node: _address(one.host, one.port) for node, one in cluster.brokers.items()}
+        listed = {
+            node: _address(broker.host, broker.port) for node, broker in cluster.brokers.items()
+        }
         self._known = self._known | listed  # an abandoned survey may be reading it
         return frozenset(listed.values())
 

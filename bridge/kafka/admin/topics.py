@@ -280,8 +280,17 @@ class KafkaTopics:
     def broker_count(self) -> int:
         """Return the number of brokers. An offline broker is not listed, but its replicas are."""
         cluster = self._metadata("counting brokers")
-        partitions = (one for topic in cluster.topics.values() for one in topic.partitions.values())
-        return len({*cluster.brokers, *(broker for one in partitions for broker in one.replicas)})
+        partitions = (
+            partition
+            for topic in cluster.topics.values()
+            for partition in topic.partitions.values()
+        )
+        return len(
+            {
+                *cluster.brokers,
+                *(broker for partition in partitions for broker in partition.replicas),
+            }
+        )
 
     def broker_settings(self) -> dict[str, dict[str, str]]:
         """Return each broker's settings, by broker id."""
@@ -384,8 +393,8 @@ class KafkaTopics:
         cluster = self._metadata("listing brokers")
         with suppress(AclError, SetupError):
             ids = [str(broker) for broker in cluster.brokers]
-            one = random.sample(ids, min(1, len(ids)))  # a retry must not wait for the same one
-            for found in self._settings(ResourceType.BROKER, one, "broker settings").values():
+            chosen = random.sample(ids, min(1, len(ids)))  # a retry must not wait for the same one
+            for found in self._settings(ResourceType.BROKER, chosen, "broker settings").values():
                 if default := found.get("default.replication.factor"):
                     return int(default)
         # Kafka's own topics have replication factors of their own.
@@ -422,11 +431,11 @@ def _with_in_sync(config: Mapping[str, str], replicas: int) -> dict[str, str]:
 
 
 def _replicas(topic: TopicDescription) -> int:
-    return min((len(one.replicas) for one in topic.partitions), default=0)
+    return min((len(partition.replicas) for partition in topic.partitions), default=0)
 
 
 def _partitions(topics: Iterable[TopicDescription]) -> list[PartitionId]:
-    return [(topic.name, one.id) for topic in topics for one in topic.partitions]
+    return [(topic.name, partition.id) for topic in topics for partition in topic.partitions]
 
 
 def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicFacts:

@@ -174,7 +174,7 @@ def _requests(
         )
         for spec, isolation in (kind.value for kind in kinds)
     ]
-    return {tp: [requests[one] for requests in pending] for tp, one in where.items()}
+    return {tp: [requests[spec] for requests in pending] for tp, spec in where.items()}
 
 
 def _learn_leaders(

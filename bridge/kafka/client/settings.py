@@ -63,8 +63,10 @@ class KafkaSettings:
     @property
     def addresses(self) -> list[str]:
         """The bootstrap servers as ``host:port``, without librdkafka's ``PROTOCOL://``."""
-        servers = (one.strip().rpartition("://")[2] for one in self.bootstrap_servers.split(","))
-        return [one if re.search(r":\d+$", one) else f"{one}:9092" for one in servers]
+        servers = (
+            server.strip().rpartition("://")[2] for server in self.bootstrap_servers.split(",")
+        )
+        return [server if re.search(r":\d+$", server) else f"{server}:9092" for server in servers]
 
     @property
     def known_addresses(self) -> list[str]:

@@ -127,7 +127,7 @@ def _encrypted_bundle(properties: Mapping[str, str], passphrase: bytes) -> bytes
         )
         if key is None or leaf is None:
             raise ValueError("it holds no private key with a certificate")
-        chain = b"".join(one.public_bytes(pem) for one in (leaf, *issuers))
+        chain = b"".join(certificate.public_bytes(pem) for certificate in (leaf, *issuers))
     else:
         chain, data = _pem(properties, "ssl.certificate"), _pem(properties, "ssl.key")
         password = properties.get("ssl.key.password") if b"ENCRYPTED" in data else None
@@ -142,7 +142,10 @@ def _certificates_only(pem: bytes) -> bytes:
     from cryptography import x509  # noqa: PLC0415 - slow, rarely needed
     from cryptography.hazmat.primitives.serialization import Encoding  # noqa: PLC0415
 
-    return b"".join(one.public_bytes(Encoding.PEM) for one in x509.load_pem_x509_certificates(pem))
+    return b"".join(
+        certificate.public_bytes(Encoding.PEM)
+        for certificate in x509.load_pem_x509_certificates(pem)
+    )
 
 
 def _pem(properties: Mapping[str, str], prefix: str) -> bytes:

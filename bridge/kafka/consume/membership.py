@@ -106,7 +106,7 @@ class GroupInspector:
             del admin  # the error holds this frame, and may be kept for long
         if found.state in _REBALANCING:
             return None
-        return [_member(one) for one in found.members]
+        return [_member(member) for member in found.members]
 
     def holds(self, owner: str, shard: int) -> bool:
         """Return whether the shard is assigned to `owner`, waiting for a rebalance to finish.
@@ -117,7 +117,7 @@ class GroupInspector:
         deadline = Deadline(_SETTLE_S)
         for _ in attempts(deadline, lambda tries: _SETTLE_PAUSE.delay_ms(tries) / 1000):
             if (members := self.members()) is not None:
-                held = any(one.owner == owner and shard in one.shards for one in members)
+                held = any(member.owner == owner and shard in member.shards for member in members)
                 if not held:  # a former coordinator may have responded
                     self._admin = None
                 return held

@@ -215,7 +215,7 @@ class MemoryParkedStore:
         ledger = ParkedLedger()
         with translated_errors("reading the parked entities"):
             records = self._broker.committed(*self._where)
-        ledger.apply_all((one.key, one.value) for one in records if one.offset < end)
+        ledger.apply_all((record.key, record.value) for record in records if record.offset < end)
         return ledger
 
 

@@ -35,9 +35,11 @@ def delivery_timeout_error(
     except KafkaException:
         return undelivered_error(records, (), {}, "no broker responds")
     replicas = {
-        (name, number): Replicas(one.leader >= 0, len(one.isrs), len(one.replicas))
+        (name, number): Replicas(
+            partition.leader >= 0, len(partition.isrs), len(partition.replicas)
+        )
         for name, topic in topics.items()
-        for number, one in topic.partitions.items()
+        for number, partition in topic.partitions.items()
     }
     return undelivered_error(records, partitions, replicas)
 

@@ -56,7 +56,9 @@ class KafkaTails:
             results = self._offsets.at_once(
                 list(partitions), OffsetKind.BEGIN, OffsetKind.STABLE, OffsetKind.END
             )
-        return {tp: LogEnd(*(one.offset for one in offsets)) for tp, offsets in results.items()}
+        return {
+            tp: LogEnd(*(result.offset for result in offsets)) for tp, offsets in results.items()
+        }
 
     def read(
         self, spans: OffsetRanges, *, committed: bool, keep: RecordFilter | None = None

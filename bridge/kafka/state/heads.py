@@ -190,7 +190,7 @@ class KafkaHeads:
         cache, topic = self._loaded()
         with _usable():
             read = cache.read_up_to()
-        self._recalled_ends = {(topic.name, p): one.next_offset for p, one in read.items()}
+        self._recalled_ends = {(topic.name, p): cached.next_offset for p, cached in read.items()}
 
     def take_recalled_ends(self) -> Mapping[PartitionId, int]:
         """Return, once, the end offsets up to which the last `recall` has read."""

@@ -79,10 +79,10 @@ class _LaterRecords(TempDatabase):
         for is_doubtful, group in groupby(records, self._is_doubtful):
             while batch := list(islice(group, _BATCH)):
                 if is_doubtful:
-                    rows = ((*one[:4], one.problem, one.event_id) for one in batch)
+                    rows = ((*record[:4], record.problem, record.event_id) for record in batch)
                     self._insert("INSERT INTO later VALUES (?, ?, ?, ?, ?, ?)", rows)
                 else:
-                    self._add_ids(one.event_id for one in batch if not one.is_foreign)
+                    self._add_ids(record.event_id for record in batch if not record.is_foreign)
                     yield from batch
         for add in (self._add_left, self._add_unpublished, self._add_published):
             if self._rows(f"SELECT 1 FROM later WHERE NOT {_IS_OURS} LIMIT 1"):
@@ -98,7 +98,7 @@ class _LaterRecords(TempDatabase):
         return has_id and record.offset >= self._cut_over.end(record.topic, record.partition)
 
     def _add_ids(self, ids: Iterable[int | None]) -> None:
-        rows = ((one,) for one in ids if one is not None)
+        rows = ((event_id,) for event_id in ids if event_id is not None)
         self._insert("INSERT OR IGNORE INTO ids VALUES (?)", rows)
 
     def _add_left(self) -> None:
@@ -120,7 +120,7 @@ class _LaterRecords(TempDatabase):
     def _cursor(self) -> Cursor | None:
         if self._start is not None:
             return self._start
-        cursors = [one.cursor for one in self._context.cursors()]
+        cursors = [stored.cursor for stored in self._context.cursors()]
         return slowest_of(self._context, cursors) if cursors else None
 
     def _add_published(self) -> None:
@@ -136,4 +136,4 @@ class _LaterRecords(TempDatabase):
                 if at in self._spans or at[0] == letters
             }
             found = read_records(settings, spans, id_header=header, source=self._context.source)
-            self._add_ids(one.event_id for one in found if not one.is_foreign)
+            self._add_ids(record.event_id for record in found if not record.is_foreign)

@@ -45,7 +45,9 @@ def losses_in_database(journal: Journal, health: JournalHealth) -> Losses:
 def open_losses(ledger: ParkedLedger, in_database: Losses) -> Losses:
     """Return the reported losses that no operator has acknowledged since."""
     reports = [*noted_losses(ledger.notes).items(), *in_database.items()]
-    reports += [(LossCause.DISCARDED, one.requested_at_ms) for one in ledger.discarded.values()]
+    reports += [
+        (LossCause.DISCARDED, discard.requested_at_ms) for discard in ledger.discarded.values()
+    ]
     if lost := LostEvents.from_notes(ledger.notes):
         reports.append((LossCause.DATABASE, lost.at_ms))
     latest = dict(sorted(reports, key=lambda report: report[1] or 0))
@@ -54,7 +56,7 @@ def open_losses(ledger: ParkedLedger, in_database: Losses) -> Losses:
 
 def loss_hint(journal: str, causes: Iterable[LossCause]) -> str:
     """Return what an operator does about these reports."""
-    command = " ".join(["bridge acknowledge --journal", journal, *(one.key for one in causes)])
+    command = " ".join(["bridge acknowledge --journal", journal, *(cause.key for cause in causes)])
     return f"follow the runbook of BridgeLossReported, then run `{command}`"
 
 
@@ -72,4 +74,4 @@ def describe_loss(cause: LossCause, at_ms: int | None) -> str:
 
 def describe_losses(losses: Losses) -> list[str]:
     """Return a phrase for each cause, which can follow "not compared"."""
-    return [describe_loss(*one) for one in losses.items()]
+    return [describe_loss(*loss) for loss in losses.items()]

@@ -102,7 +102,7 @@ class NumberedSource(TempDatabase):
         """Index the pending and the published events; return whether a relay has ever run."""
         if not self._rows("SELECT 1 FROM rows LIMIT 1"):
             return True
-        cursors = [one.cursor for one in context.cursors()]
+        cursors = [stored.cursor for stored in context.cursors()]
         if cursors:
             slowest = slowest_of(context, cursors)
             self._numbers.add_rows(row for row, _ in rows_from(context, slowest))

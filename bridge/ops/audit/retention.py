@@ -141,7 +141,11 @@ def _reached(
     """Return the partitions that have a timestamp of at least their time below their end."""
     request = [TopicPartition(*at, time_ms) for at, time_ms in times]
     found = consumer.offsets_for_times(request, CALL_TIMEOUT_S)
-    for one in found:
-        if one.error is not None:
-            raise KafkaException(one.error)
-    return {at for one in found if 0 <= one.offset < ends[at := (one.topic, one.partition)]}
+    for partition in found:
+        if partition.error is not None:
+            raise KafkaException(partition.error)
+    return {
+        at
+        for partition in found
+        if 0 <= partition.offset < ends[at := (partition.topic, partition.partition)]
+    }

@@ -201,7 +201,7 @@ def journal_topics(context: JournalContext, named: Collection[str] | None = None
     found = possible_tag_topics(context.topics, names, f"{context.config.app}--")
     if not names.is_known_by_use_alone:
         return found
-    cursors = [one.cursor for one in context.cursors()]
+    cursors = [stored.cursor for stored in context.cursors()]
     if named is None and not are_topics_known(context.config, cursors):
         return found
     used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
@@ -210,4 +210,4 @@ def journal_topics(context: JournalContext, named: Collection[str] | None = None
 
 def are_topics_known(config: Config, cursors: Sequence[Cursor]) -> bool:
     """Return whether the cursors list every topic in use. Those that replace lost ones do not."""
-    return len(cursors) == config.relay.shards and not any(one.resharding for one in cursors)
+    return len(cursors) == config.relay.shards and not any(cursor.resharding for cursor in cursors)

@@ -57,7 +57,7 @@ class WholeJournal:
     def open_source(self, shard: int) -> tuple[Cursor, VerifySource]:
         """Return a shard's cursor, and the verify source at that cursor."""
         latest = partial(self.cursor, shard)
-        return open_current_source(self._context, latest(), latest, lambda one: one)
+        return open_current_source(self._context, latest(), latest, lambda count: count)
 
     def scan_is_complete(self) -> bool:
         """Return whether a scan finds every row. It misses outbox copies purged while it runs."""

@@ -91,8 +91,8 @@ def _ordering(journal: Journal) -> str:
 def _check_map(topics: Topics, names: TopicNames) -> Iterator[CheckResult]:
     mapping = topics.map
     named = [*mapping.values(), *([topics.all] if topics.all else [])]
-    for one, other in colliding_topics(named):
-        what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
+    for first, other in colliding_topics(named):
+        what = f"topics {first} and {other} differ only in '.' and '_': brokers refuse that"
         yield CheckResult("error", ABOUT, what, "rename one of them under topics.map or topics.all")
     for topic, tags in _by_topic(mapping).items():
         if len(tags) > 1:

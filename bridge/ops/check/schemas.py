@@ -40,7 +40,9 @@ def _findings(found: SchemaFolder, *, strict: bool) -> Iterator[CheckResult]:
             "error" if strict else "warning", "schemas", f"{file}: {problem}", _CORRECT
         )
     for event_type, schema in found.schemas.items():
-        yield from (CheckResult("warning", f"type {event_type}", one) for one in schema.warnings)
+        yield from (
+            CheckResult("warning", f"type {event_type}", warning) for warning in schema.warnings
+        )
 
 
 def check_registry(config: Config) -> Iterator[CheckResult]:

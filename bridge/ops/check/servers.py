@@ -139,7 +139,7 @@ class _JournalTopics:
             mismatch = next(filter(None, problems), None)
             yield from self._check_cursors(found, health, mismatch)
             yield from self._check_routing(found)
-            cursor = furthest_behind(one.cursor for one in found)
+            cursor = furthest_behind(stored.cursor for stored in found)
             # A position says nothing about the rows of another database than its own.
             waiting = None if mismatch else unpublished_rows(self._context, health, cursor)
             yield from self._check_tag_topics(cursor, waiting, tag_topics)
@@ -210,7 +210,7 @@ class _JournalTopics:
             return
         yield from catch_errors(self._about, self._check_start(found[0].cursor))
         shards = self._context.config.relay.shards
-        if any(one.cursor.shards != shards for one in found):
+        if any(stored.cursor.shards != shards for stored in found):
             what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
             hint = "set relay.shards to that, or change it with `bridge cursors reshard`"
             yield CheckResult("error", self._about, what, hint)
@@ -240,9 +240,9 @@ class _JournalTopics:
 
     def _check_routing(self, found: list[CommittedCursor]) -> Iterator[CheckResult]:
         try:
-            for one in found:
+            for stored in found:
                 require_same_routing(
-                    one.cursor, routing_of(self._context.config, self._context.name)
+                    stored.cursor, routing_of(self._context.config, self._context.name)
                 )
         except OperatorError as e:
             yield result_of_error(self._about, e)
@@ -293,9 +293,9 @@ class _JournalTopics:
             yield from self._check_creation(name, defaults.partitions, defaults.settings_of(name))
 
     def _check_names(self, wanted: set[str], limit: int) -> Iterator[CheckResult]:
-        for one, other in colliding_topics([*wanted, *self._context.topics.existing()]):
-            if wanted & {one, other}:
-                what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
+        for first, other in colliding_topics([*wanted, *self._context.topics.existing()]):
+            if wanted & {first, other}:
+                what = f"topics {first} and {other} differ only in '.' and '_': brokers refuse that"
                 hint = "give one of the tags another topic name under topics.map"
                 yield CheckResult("error", self._about, what, hint)
         for name in sorted(wanted):

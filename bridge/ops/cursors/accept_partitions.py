@@ -58,8 +58,10 @@ class PartitionUpdater:
     def __init__(self, config: Config, journal: str) -> None:
         self._context = JournalContext(config, journal, brokers_of(config))
         self._parked_topic = parked_topic_name(config.app, journal)
-        self._cursors = [one.cursor for one in self._context.cursors()]
-        self.grown = sorted({one for cursor in self._cursors for one in self._growth(cursor)})
+        self._cursors = [stored.cursor for stored in self._context.cursors()]
+        self.grown = sorted(
+            {grown_topic for cursor in self._cursors for grown_topic in self._growth(cursor)}
+        )
         changes = {cursor.resharding for cursor in self._cursors}
         for change in changes:
             # Old and new shards may not cover all partitions.
@@ -123,7 +125,7 @@ class PartitionUpdater:
         if cursor is None or not (grown := self._growth(cursor)):
             return {}
         topics = {topic.name: topic for topic in cursor.topics}
-        now = [replace(topics[one.topic], partitions=one.after) for one in grown]
+        now = [replace(topics[change.topic], partitions=change.after) for change in grown]
         if failure := recovery.ensure_no_open_transaction(now):
             return failure
         for topic in now:

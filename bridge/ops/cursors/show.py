@@ -53,8 +53,8 @@ def identity_mismatch(context: JournalContext, health: JournalHealth, cursor: Cu
 
 def slowest_cursor(found: list[CommittedCursor]) -> CommittedCursor | None:
     """Return the cursor that lags most, with the topics of all shards."""
-    cursor = furthest_behind(one.cursor for one in found)
-    by_shard = {one.cursor.shard: one for one in found}
+    cursor = furthest_behind(stored.cursor for stored in found)
+    by_shard = {stored.cursor.shard: stored for stored in found}
     return replace(by_shard[cursor.shard], cursor=cursor) if cursor else None
 
 

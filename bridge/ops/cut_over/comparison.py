@@ -62,8 +62,10 @@ class ComparedRecord(NamedTuple):
     @classmethod
     def of(cls, partition: int, message: Message, ignored: Collection[str]) -> "ComparedRecord":
         """Return a record of the connector."""
-        headers = (one for one in headers_of(message) if not one[0].startswith(_CONNECTOR_ONLY))
-        headers = (one for one in headers if one[0] not in ignored)
+        headers = (
+            header for header in headers_of(message) if not header[0].startswith(_CONNECTOR_ONLY)
+        )
+        headers = (header for header in headers if header[0] not in ignored)
         return cls(partition, message.key(), message.value(), _sorted(headers))
 
     def digests(self) -> "Digests":
@@ -128,7 +130,9 @@ class RelayRecords:
         if isinstance(record, str):
             return record
         names = _unpacked(theirs.names)
-        headers = (one for one in record.headers if one[0] in names or one[0] in self._placed)
+        headers = (
+            header for header in record.headers if header[0] in names or header[0] in self._placed
+        )
         return ComparedRecord(record.partition, record.key, record.value, _sorted(headers))
 
     def record(self, row: JournalRow, topic: str) -> OutboundRecord | str:
@@ -136,7 +140,7 @@ class RelayRecords:
         facts = self._topics[topic]  # another topic of the row may not exist yet
         topics = {name: self._topics.get(name, facts) for name in self._encoder.topics_of([row])}
         [encoded] = self._encoder.encode([row], topics, 0)
-        record = next((one for one in encoded.records if one.topic == topic), None)
+        record = next((record for record in encoded.records if record.topic == topic), None)
         return record or encoded.problem or "it has no record for this topic"
 
 

@@ -376,7 +376,9 @@ class CutOverPlan:
     ) -> dict[PartitionId, PartitionState]:
         self.report.records = sum(evidence.records for evidence in found.values())
         # If the application keeps its rows, the relay can publish whatever the connector has not.
-        keeps_rows = self.report.records > 0 and not any(one.without_row for one in found.values())
+        keeps_rows = self.report.records > 0 and not any(
+            counts.without_row for counts in found.values()
+        )
         states, now_ms = {}, time.time_ns() // 1_000_000
         truncated = {at for at in partitions if self._spans[at][0] > 0}
         truncated_topics = {topic for topic, _ in truncated}

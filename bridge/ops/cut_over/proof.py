@@ -61,7 +61,7 @@ class Proof:
             Match(self._differences(row, topic, theirs), theirs.partition, offset, sent_ms)
             for offset, sent_ms, theirs in self._index.records_of(topic, event_id)
         )
-        return min(found, key=lambda one: (one.moves, one.parts), default=None)
+        return min(found, key=lambda attempt: (attempt.moves, attempt.parts), default=None)
 
     def copy_without_id(self, row: JournalRow, event: JournalEvent) -> tuple[int, int] | None:
         """Return the location of the last record that has an event's key and value, but no id."""
@@ -104,7 +104,9 @@ class Proof:
 
     def _encode(self, samples: Sequence[Sample], config: Config) -> list[ComparedRecord | str]:
         relay = self._relay_records(config)
-        return [relay.content(one.row, one.topic, one.theirs.digests()) for one in samples]
+        return [
+            relay.content(sample.row, sample.topic, sample.theirs.digests()) for sample in samples
+        ]
 
     def _differences(self, row: JournalRow, topic: str, theirs: Digests) -> Part:
         ours = self._relay.content(row, topic, theirs)

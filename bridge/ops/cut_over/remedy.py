@@ -130,7 +130,11 @@ class _Search:
 
     def _converters(self, written: Iterator[bytes | None]) -> list[str]:
         has_avro = self._config.schema_registry.url is not None and any(map(_is_avro, written))
-        return [one for one in get_args(Converter) if has_avro or one not in AVRO_CONVERTERS]
+        return [
+            converter
+            for converter in get_args(Converter)
+            if has_avro or converter not in AVRO_CONVERTERS
+        ]
 
     def _declared(self, types: Sequence[str]) -> list[str]:
         """Return the ways to declare those of the types that the journal's database has."""
@@ -166,7 +170,12 @@ class _Search:
     def _header_names(self) -> list[str]:
         records = [*(sample.theirs for sample in self._samples), *self._ours]
         return sorted(
-            {n for one in records if isinstance(one, ComparedRecord) for n, _ in one.headers}
+            {
+                n
+                for record in records
+                if isinstance(record, ComparedRecord)
+                for n, _ in record.headers
+            }
         )
 
     def _placements(self, name: str) -> Iterator[_Changes]:
@@ -174,14 +183,18 @@ class _Search:
         if name == ID_HEADER:
             yield from self._column_types(self._best["id_column"], {})
             return
-        others = tuple(one for one in self._best["headers"] if one.rpartition(":")[2] != name)
-        kept = {one.partition(":")[0] for one in (*others, *self._best["envelope"])}
+        others = tuple(
+            header for header in self._best["headers"] if header.rpartition(":")[2] != name
+        )
+        kept = {entry.partition(":")[0] for entry in (*others, *self._best["envelope"])}
         kept.add(self._best["id_column"])
         types = {
-            column: one for column, one in self._best["column_types"].items() if column in kept
+            column: column_type
+            for column, column_type in self._best["column_types"].items()
+            if column in kept
         }
         yield {"headers": others, "column_types": types}
-        for column in sorted({key for one in self._samples for key, _ in one.row.metadata}):
+        for column in sorted({key for sample in self._samples for key, _ in sample.row.metadata}):
             item = name if column == name else f"{column}:{name}"
             known = item in self._best["headers"]
             changes = {"headers": self._best["headers"] if known else (*others, item)}
@@ -191,7 +204,7 @@ class _Search:
     def _notes(self, ours: Sequence[ComparedRecord | str]) -> list[str]:
         pairs = zip(self._samples, ours, strict=True)
         column = self._config.journals[self._journal].effective_layout.event_type
-        notes = (note for one, own in pairs for note in _notes(one, own, column))
+        notes = (note for sample, own in pairs for note in _notes(sample, own, column))
         return list(dict.fromkeys(notes))
 
 

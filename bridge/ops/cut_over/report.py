@@ -69,7 +69,7 @@ class RecordDifference(NamedTuple):
             if a != b:
                 yield part, _excerpt(a, b), _excerpt(b, a)
         for name in sorted({name for name, _ in (*theirs.headers, *ours.headers)}):
-            left, right = ([v for n, v in one.headers if n == name] for one in (theirs, ours))
+            left, right = ([v for n, v in record.headers if n == name] for record in (theirs, ours))
             if left != right:
                 yield f"header {printable(name)}", _values(left, right), _values(right, left)
 
@@ -107,10 +107,10 @@ class ComparisonReport:
             f"{self.compared:>10}  events compared in key, partition, value and headers: "
             f"{self.different} differ"
         )
-        for one in self.differences[:_PRINTED_DIFFERENCES]:
-            where = f"{one.topic}[{one.theirs.partition}]@{one.offset}"
-            yield f"{'':14}{one.persistence_id!r}/{one.sequence_nr} in {where}"
-            for part, theirs, ours in one.sides():
+        for difference in self.differences[:_PRINTED_DIFFERENCES]:
+            where = f"{difference.topic}[{difference.theirs.partition}]@{difference.offset}"
+            yield f"{'':14}{difference.persistence_id!r}/{difference.sequence_nr} in {where}"
+            for part, theirs, ours in difference.sides():
                 yield f"{'':16}{part}"
                 yield f"{'':18}connector  {theirs}"
                 yield f"{'':18}bridge     {ours}"
@@ -125,17 +125,17 @@ class ComparisonReport:
             "not_compared": list(self.not_compared),
             "differences": [
                 {
-                    "topic": one.topic,
-                    "partition": one.theirs.partition,
-                    "offset": one.offset,
-                    "persistence_id": printable(one.persistence_id),
-                    "sequence_nr": one.sequence_nr,
+                    "topic": difference.topic,
+                    "partition": difference.theirs.partition,
+                    "offset": difference.offset,
+                    "persistence_id": printable(difference.persistence_id),
+                    "sequence_nr": difference.sequence_nr,
                     "part": part,
                     "connector": theirs,
                     "bridge": ours,
                 }
-                for one in self.differences
-                for part, theirs, ours in one.sides()
+                for difference in self.differences
+                for part, theirs, ours in difference.sides()
             ],
             "settings": self.remedy.settings,
         }
@@ -202,7 +202,7 @@ def _example(event: JournalEvent) -> dict[str, Any]:
 
 
 def _values(own: Sequence[bytes | None], other: Sequence[bytes | None]) -> str:
-    return ", ".join(_excerpt(one, other[-1] if other else None) for one in own) or "(absent)"
+    return ", ".join(_excerpt(header, other[-1] if other else None) for header in own) or "(absent)"
 
 
 def _excerpt(own: bytes | None, other: bytes | None) -> str:

@@ -65,11 +65,11 @@ def _tables(url: str, outbox: EventSource) -> dict[tuple[str, str], dict[str, Co
     if survey.dialect != dialect:
         raise ConfigError("it is another kind of database than the connector's")
     tables: dict[tuple[str, str], dict[str, Column]] = {}
-    for one in survey.columns_like(outbox.namespace, outbox.table):
-        known = (kind for kind in types if re.fullmatch(types[kind], one.declared_type))
-        found = next((kind + ("" if one.nullable else NOT_NULL) for kind in known), None)
-        column = Column(one.declared_type, found, bool(one.declares_default))
-        tables.setdefault((one.schema, one.table), {})[one.name] = column
+    for facts in survey.columns_like(outbox.namespace, outbox.table):
+        known = (kind for kind in types if re.fullmatch(types[kind], facts.declared_type))
+        found = next((kind + ("" if facts.nullable else NOT_NULL) for kind in known), None)
+        column = Column(facts.declared_type, found, bool(facts.declares_default))
+        tables.setdefault((facts.schema, facts.table), {})[facts.name] = column
     return tables
 
 
@@ -156,7 +156,9 @@ class TypeResolver:
             self.reject(name, f"bridge cannot write its type {column.declared} as Debezium does")
             return usual
         spellings = {found, found.removesuffix(NOT_NULL)}
-        if given and given not in spellings | {one.removeprefix("mysql-") for one in spellings}:
+        if given and given not in spellings | {
+            spelling.removeprefix("mysql-") for spelling in spellings
+        }:
             what = f"--column says that {name} is {given}, but in the database it is {found}"
             raise ConfigError(what, "leave that argument out")
         if column.has_default and not found.endswith(NOT_NULL):

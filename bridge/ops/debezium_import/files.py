@@ -31,15 +31,23 @@ def read_options(file: BinaryIO, name: str | None) -> dict[str, str]:
         documents = _documents(_decoded(read_limited(file)))
     except LimitError as e:
         raise ConfigError(f"connector: the file {e}", _HINT) from None
-    resources = [item for one in documents for item in _items(one) if isinstance(item, dict)]
+    resources = [
+        item for document in documents for item in _items(document) if isinstance(item, dict)
+    ]
     every = (_options(resource, resources) for resource in resources)
     found = [options for options in every if options.keys() & _CLASS_OPTIONS]
     if not found:
         raise ConfigError("connector: the file has no connector.class", _HINT)
-    routed = [one for one in found if any("EventRouter" in value for value in one.values())]
-    chosen = [one for one in found if one.get("name") == name] if name else routed or found[:1]
+    routed = [
+        document for document in found if any("EventRouter" in value for value in document.values())
+    ]
+    chosen = (
+        [connector for connector in found if connector.get("name") == name]
+        if name
+        else routed or found[:1]
+    )
     if len(chosen) != 1:
-        names = ", ".join(ascii(one.get("name", "")) for one in routed or found)
+        names = ", ".join(ascii(connector.get("name", "")) for connector in routed or found)
         what = "connectors of that name" if name else "outbox connectors"
         raise ConfigError(
             f"connector: the file has {len(chosen)} {what}",
@@ -138,9 +146,12 @@ def _with_worker(connector: dict[str, Any], resources: list[dict[str, Any]]) -> 
     """Return a KafkaConnector's options, with the converters of its KafkaConnect resource."""
     options = dict(_mapping(connector, "spec", "config"))
     cluster = _mapping(connector, "metadata", "labels").get("strimzi.io/cluster")
-    for one in resources:
-        if one.get("kind") == "KafkaConnect" and _mapping(one, "metadata").get("name") == cluster:
-            shared = _mapping(one, "spec", "config")
+    for resource in resources:
+        if (
+            resource.get("kind") == "KafkaConnect"
+            and _mapping(resource, "metadata").get("name") == cluster
+        ):
+            shared = _mapping(resource, "spec", "config")
             for name in ("key.converter", "value.converter", "header.converter"):
                 if name in shared and name not in options:
                     options = {k: v for k, v in options.items() if not k.startswith(name)}

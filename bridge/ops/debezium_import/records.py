@@ -227,7 +227,7 @@ class RouterTranslation:
             what = "the envelope's schema is named after each table; bridge has one schema_name"
             connector.reject(connector.first("table.include.list", "table.whitelist"), what)
         elif mode == "avro":
-            name = ".".join(re.sub(r"[^A-Za-z0-9_]|^(?=\d)", "_", one) for one in name.split("."))
+            name = ".".join(re.sub(r"[^A-Za-z0-9_]|^(?=\d)", "_", part) for part in name.split("."))
         elif mode != "none" and re.search(r"[^A-Za-z0-9.]|\b\d", name):
             connector.reject(option, "set records.debezium.schema_name to the adjusted name")
         return name

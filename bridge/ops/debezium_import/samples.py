@@ -36,9 +36,9 @@ def recent_records(config: Config, topic_prefix: str | None) -> list[LogRecord]:
     settings, topics = kafka_settings(config), kafka_topics(config)
     routed = filter(topic_names(config, journal).routes_to, topics.existing())
     found = topics.identities(islice((n for n in routed if not n.startswith("__")), _TOPICS))
-    partitions = sorted((n, name) for name, one in found.items() for n in range(one.partitions))
+    partitions = sorted((n, name) for name, topic in found.items() for n in range(topic.partitions))
     ranges = LogRangeReader(settings).ranges((name, n) for n, name in partitions[:_PARTITIONS])
-    ends = {tp: (max(one.start, one.end - _OFFSETS), one.end) for tp, one in ranges.items()}
+    ends = {tp: (max(log.start, log.end - _OFFSETS), log.end) for tp, log in ranges.items()}
     own = (topic_prefix or "").encode()
     with (
         kafka_errors("reading the connector's records"),
@@ -61,8 +61,8 @@ def converters_of(records: Sequence[LogRecord], part: str, *, structured: bool) 
         structured: the router passes structs to the converter.
     """
     written = (
-        {"key": one.key, "value": one.value, "header": one.headers[ID_HEADER]}[part]
-        for one in records
+        {"key": record.key, "value": record.value, "header": record.headers[ID_HEADER]}[part]
+        for record in records
     )
     return {_converter(data, structured) for data in written if data and data != b"null"}
 

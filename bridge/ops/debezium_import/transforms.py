@@ -34,9 +34,15 @@ class Transforms:
             )
         self.router = routers[0]
         self._before = self._chain[: self._chain.index(self.router)]
-        decoders = (one for one in self._before if self._type(one).endswith(_MESSAGE_DECODER))
+        decoders = (
+            transform
+            for transform in self._before
+            if self._type(transform).endswith(_MESSAGE_DECODER)
+        )
         self.decoder = next(decoders, None)
-        self.tracer = next((one for one in self._chain if self._type(one) == _TRACER), None)
+        self.tracer = next(
+            (transform for transform in self._chain if self._type(transform) == _TRACER), None
+        )
 
     def check(self, source: str) -> None:
         """Reject the transforms that touch events. `source` ends the name of their first topic."""

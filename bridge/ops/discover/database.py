@@ -147,11 +147,11 @@ class DatabaseSurvey:
                     has_default=bool(listed.has_default),
                     type_name=listed.base_type,
                 )
-            for schema, name, index, one in self._rows(conn, "unique_keys"):
-                keys[schema, name][index].add(one)
+            for schema, name, index, column_name in self._rows(conn, "unique_keys"):
+                keys[schema, name][index].add(column_name)
             if "partition_keys" in self._sql:
-                for schema, name, one in self._rows(conn, "partition_keys"):
-                    partitioned[schema, name].append(one)
+                for schema, name, column_name in self._rows(conn, "partition_keys"):
+                    partitioned[schema, name].append(column_name)
         tables = [
             TableFacts(
                 *name,
@@ -225,14 +225,14 @@ class DatabaseSurvey:
         *conditions: ColumnElement[bool],
     ) -> tuple[SampledRow, ...]:
         selected = [
-            self._printed_sql(name, one, _VALUE_LIMIT).label(f"value {number}")
-            for number, (name, one) in enumerate(facts.columns.items())
+            self._printed_sql(name, column_facts, _VALUE_LIMIT).label(f"value {number}")
+            for number, (name, column_facts) in enumerate(facts.columns.items())
         ]
         source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
         order: list[Any] = [column(newest_by).desc()] if newest_by else []
         query = select(*selected).select_from(source).where(*conditions)
         found = conn.execute(query.order_by(*order).limit(limit))
-        kinds = [one.kind for one in facts.columns.values()]
+        kinds = [column_facts.kind for column_facts in facts.columns.values()]
         texts = (map(_printed, kinds, row) for row in found)
         return tuple(dict(zip(facts.columns, row, strict=True)) for row in texts)
 
@@ -330,7 +330,11 @@ class DatabaseSurvey:
 
 
 def _rising_id(facts: TableFacts) -> str | None:
-    ids = (name for name, one in facts.columns.items() if one.rises and {name} in facts.unique)
+    ids = (
+        name
+        for name, column_facts in facts.columns.items()
+        if column_facts.rises and {name} in facts.unique
+    )
     return next(ids, None)
 
 

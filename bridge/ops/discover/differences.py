@@ -92,7 +92,9 @@ def zone_problems(journal: Journal, about: str, now_ms: int) -> Iterator[tuple[C
         facts = TableFacts(schema, table, {name: ColumnFacts("text")})
         values = survey.sampled(facts, layout.id or name).values(path)
         times = (
-            time_ms(one) or 0 for one in values if re.fullmatch(r"\d{4}-.{6}[\d:.]+", str(one))
+            time_ms(value) or 0
+            for value in values
+            if re.fullmatch(r"\d{4}-.{6}[\d:.]+", str(value))
         )
         lead_ms = max(times, default=0) - now_ms
         ahead_ms = lead_ms - offset_ms(layout.timezone, now_ms)
@@ -130,7 +132,7 @@ def _due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str
             # A time that says when something happened is more likely in another zone.
             is_past = name in (layout.timestamp, *mark_columns(table)) or re.search(_PAST, plain)
             limit_ms = now_ms + (_ZONES_APART_MS if is_past else _CLOCK_SKEW_MS)
-            is_future = any((time_ms(one) or 0) > limit_ms for one in values)
+            is_future = any((time_ms(value) or 0) > limit_ms for value in values)
             if is_future and not re.search(_EXPIRY, plain):
                 yield name
 

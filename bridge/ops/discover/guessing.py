@@ -135,10 +135,12 @@ def _holds_json(table: TableFacts, name: str) -> bool:
 def _members(table: TableFacts, column: str, path: tuple[str, ...] = ()) -> dict[str, str]:
     """Return the kinds of the members that all sampled values of a JSON column have."""
     documents = table.values(written(column, path))
-    objects = [_json_object(one) or _json_object(_parsed(one)) or {} for one in documents]
+    objects = [
+        _json_object(document) or _json_object(_parsed(document)) or {} for document in documents
+    ]
     found: dict[str, str] = {}
     for name in list(objects[0] if objects and len(path) < _DEPTH else ())[:_MAX_MEMBERS]:
-        values = [one.get(name) for one in objects]
+        values = [document.get(name) for document in objects]
         if None in values or not re.fullmatch(r"[\w@.:-]+", name):
             continue
         if all(_json_object(value) for value in values):
@@ -210,7 +212,7 @@ class _Guesser:
         if min(columns.values(), default=_TRUSTED) < _TRUSTED:
             return {name: rank for name, rank in columns.items() if rank <= _TRUSTED}
         members = _ranked(patterns[:_TRUSTED], kinds, self._paths)
-        return columns | dict(sorted(members.items(), key=lambda one: one[0].count(".")))
+        return columns | dict(sorted(members.items(), key=lambda entry: entry[0].count(".")))
 
     def _payload(self) -> bool:
         table = self._table
@@ -462,7 +464,8 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
     points = 10 * bool(_known_layouts(table, beside)) + 5 * is_outbox(table)
     payloads = _ranked(_PAYLOAD[:3], _DOCUMENTS, kinds)
     is_structured = any(
-        kinds[one] != "text" or not table.rows or _holds_json(table, one) for one in payloads
+        kinds[payload] != "text" or not table.rows or _holds_json(table, payload)
+        for payload in payloads
     )
     topic, event_type = (_ranked(role[:1], _STRINGS, kinds) for role in (_TOPIC, _TYPE))
     is_named = bool(re.search("event|journal|message|publi[sc]", name))

@@ -103,7 +103,9 @@ def _scalar(value: Any) -> Any:
     if isinstance(value, list):
         return _scalar(value[0]) if len(value) == 1 else _inline(CommentedSeq(map(_scalar, value)))
     if isinstance(value, dict):
-        return _inline(CommentedMap({_scalar(key): _scalar(one) for key, one in value.items()}))
+        return _inline(
+            CommentedMap({_scalar(key): _scalar(member) for key, member in value.items()})
+        )
     if not isinstance(value, str):
         return value
     return _literal(value) if _PLAIN.fullmatch(value) else DoubleQuotedScalarString(_literal(value))

@@ -67,7 +67,7 @@ def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Gues
     seen = f"{sum(sent)} of the {len(sent)} sampled rows" if any(sent) else "no sampled row"
     reason = f"rows that have this mark at `bridge init` are not published (found in {seen})"
     if column in status_columns(table):
-        rest = [one for one in table.statuses(column) if one not in value[column]]
+        rest = [status for status in table.statuses(column) if status not in value[column]]
         reason += f"; rows with {', '.join(rest[:_LISTED]) or 'any other value'} are published"
     for other, its_value in others:
         differs = sent_rows(table, other, its_value) != sent

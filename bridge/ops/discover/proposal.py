@@ -98,12 +98,16 @@ def candidates(tables: Sequence[TableFacts], wanted: str | None) -> list[list[Ta
     """
     chosen = [t for t in tables if wanted in (t.name, str(t)) or not wanted]
     groups = defaultdict(list)
-    for score, one in sorted(((likelihood(t, tables), t) for t in chosen), key=lambda s: -s[0]):
+    for score, candidate in sorted(
+        ((likelihood(t, tables), t) for t in chosen), key=lambda s: -s[0]
+    ):
         if score or wanted:
-            groups[frozenset((name, kind) for name, (kind, *_) in one.columns.items())].append(one)
-    archives = [one for alike in groups.values() for one in alike if is_archive(one, alike)]
-    sources = ([one for one in alike if one not in archives] for alike in groups.values())
-    return [*filter(None, sources), *([one] for one in archives)]
+            groups[
+                frozenset((name, kind) for name, (kind, *_) in candidate.columns.items())
+            ].append(candidate)
+    archives = [other for alike in groups.values() for other in alike if is_archive(other, alike)]
+    sources = ([other for other in alike if other not in archives] for alike in groups.values())
+    return [*filter(None, sources), *([archive] for archive in archives)]
 
 
 def not_found(tables: Sequence[TableFacts], wanted: str | None) -> SetupError:
@@ -141,12 +145,14 @@ def propose(
             if found.has_many_tables == is_pattern:
                 reads_log = found.capabilities.reads_log
                 uses = {"pattern": is_pattern, "trigger": found.install, "log": reads_log}
-                required = [one for one in obstacles if uses.get(one.blocks, True)]
+                required = [obstacle for obstacle in obstacles if uses.get(obstacle.blocks, True)]
                 option = Proposal(config, table, keys, columns, topics, required)
                 options.append(replace(option, delete_after_ms=_clean_up(settings, journal)))
         if options:
             best = min(options, key=_effort)
-            for_log = [one for one in options[0].required if one not in best.required]
+            for_log = [
+                obstacle for obstacle in options[0].required if obstacle not in best.required
+            ]
             for_trigger = (
                 options[-1].required if _changes_server(best) and best is not options[-1] else ()
             )
@@ -239,7 +245,7 @@ def _options(
         reason = ""
         if len(members) > 1:
             reason = f"{listed(members)}, and later matches; none may get copies of another's rows"
-        if others := [one for each in groups for one in each if one not in members]:
+        if others := [item for each in groups for item in each if item not in members]:
             reason = f"{reason or 'the likeliest'}; or --table {listed(others)}"
         place = {"schema": Guess(schema or None), "table": Guess(name, reason, bool(reason))}
         routed = kept_apart(columns, layout, table, *((schema, name) if members[1:] else ("", "")))

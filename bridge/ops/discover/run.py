@@ -84,13 +84,13 @@ def discover_config(
         "Proof": poller.proof,
         "UNSURE": poller.caveats,
         "Topics": poller.account,
-        "Before `bridge init`": [*(one.remedy for one in proposal.required), *todo],
+        "Before `bridge init`": [*(obstacle.remedy for obstacle in proposal.required), *todo],
         "After `bridge init`, before the relay": poller.next_steps,
         "For the log instead, or many tables, do this and rerun discover before `bridge init`": [
-            one.remedy for one in proposal.for_log
+            obstacle.remedy for obstacle in proposal.for_log
         ],
         "Or, for a trigger in place of the log, run discover again after this": [
-            one.remedy for one in proposal.for_trigger
+            obstacle.remedy for obstacle in proposal.for_trigger
         ],
         "Compare with the table's present relay": differences(
             proposal.table,
@@ -179,9 +179,9 @@ def _no_payload(table: TableFacts, account: Sequence[str]) -> SetupError:
 
 def _sampled(survey: DatabaseSurvey, group: list[TableFacts]) -> list[TableFacts]:
     """Move a table that has rows to the front."""
-    for one in group[:_SAMPLED_MEMBERS]:
-        if (sampled := survey.sampled(one)).rows:
-            return [sampled, *(other for other in group if other is not one)]
+    for member in group[:_SAMPLED_MEMBERS]:
+        if (sampled := survey.sampled(member)).rows:
+            return [sampled, *(other for other in group if other is not member)]
     return group
 
 

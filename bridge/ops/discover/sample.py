@@ -29,8 +29,8 @@ def sample_record(proposal: Proposal) -> tuple[list[str], list[str]]:
     """Return the lines that describe one record, and why other sampled rows would be parked."""
     encoded = encoded_rows(proposal.config, JOURNAL, proposal.table, proposal.table.rows, {})
     placed = proposal.records.get("headers", {})
-    problems = [redact(str(one.problem)) for one in encoded if one.problem]
-    for record in (record for one in encoded for record in one.records):
+    problems = [redact(str(row.problem)) for row in encoded if row.problem]
+    for record in (record for row in encoded for record in row.records):
         headers = dict(record.headers)
         names = (name for name in headers if name in placed or not name.startswith(_OWN_PREFIXES))
         own = [f"{name}={headers[name]!s}" for name in names]

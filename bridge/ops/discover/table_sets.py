@@ -40,7 +40,7 @@ def pattern(names: list[str]) -> str:
         return names[0]
     words = [re.findall("[A-Z]?[a-z]+|[0-9]+|.", name) for name in names]
     start = commonprefix(words)  # noqa: RUF071 - no paths
-    end = commonprefix([one[len(start) :][::-1] for one in words])  # noqa: RUF071
+    end = commonprefix([word[len(start) :][::-1] for word in words])  # noqa: RUF071
     return "".join([*start, "*", *reversed(end)])
 
 
@@ -54,8 +54,8 @@ def kept_apart(
 ) -> Guesses:
     """Return the columns, changed so that each record names its tenant or its table."""
     parts = [part for part, glob in ((SCHEMA, schema), (TABLE, name)) if "*" in glob]
-    tenants = [one for one in table.columns if names_tenant(one)]
-    tenants = [one for one in tenants if one not in layout.names]
+    tenants = [column for column in table.columns if names_tenant(column)]
+    tenants = [tenant for tenant in tenants if tenant not in layout.names]
     if layout.sequence_nr or not (parts or tenants):
         return columns
     found = dict(columns)

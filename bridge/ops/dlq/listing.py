@@ -69,7 +69,7 @@ def dead_letters(
     if topic is None:
         return
     key = persistence_id_bytes(entity.persistence_id)
-    cursors = [one.cursor for one in context.cursors()]
+    cursors = [stored.cursor for stored in context.cursors()]
     counts = sorted(PartitionHistory(topic, cursors).counts)
     for partition in dict.fromkeys(partition_of(key, count) for count in counts):
         for record in read_partition(context.brokers.settings, name, partition):

@@ -74,7 +74,10 @@ def release(
         if not waiting:
             break
     late = "no relay has responded yet; the request stays pending until a relay runs"
-    return {one: late if one.key in waiting else _reason(ledger, one) for one in requests}
+    return {
+        request: late if request.key in waiting else _reason(ledger, request)
+        for request in requests
+    }
 
 
 def _pending(

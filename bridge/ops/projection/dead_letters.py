@@ -40,7 +40,7 @@ def dead_letters_json(
             | {"events": events, "error": first.error, "at_ms": first.at_ms}
             for first, events in waiting
         ],
-        "skipped": [asdict(one) for one in skipped],
+        "skipped": [asdict(skip) for skip in skipped],
     }
 
 
@@ -48,18 +48,21 @@ def dead_letter_lines(
     waiting: Sequence[WaitingEntity], skipped: Sequence[SkippedEvent], now_ms: int
 ) -> Iterator[str]:
     """Format the waiting entities and the audit records."""
-    yield f"{len(waiting)} entities wait, with {sum(one.events for one in waiting)} dead letters"
+    letters = sum(entity.events for entity in waiting)
+    yield f"{len(waiting)} entities wait, with {letters} dead letters"
     for first, events in waiting:
         since = age((now_ms - first.at_ms) / 1000)
         yield f"  {event_name(first.event)} and {events - 1} later events, since {since} ago"
         yield printable(f"    {first.error or 'it has not been tried yet'}")
-    for one in skipped:
-        what = f"{one.topic}[{one.partition}] offset {one.offset}"
-        if one.persistence_id is not None:
-            what = f"{one.persistence_id!r}/{one.sequence_nr} ({what})"
-        done = "skipped" if one.action == "skip" else "discarded"
-        note = f": {one.note}" if one.note else ""
-        yield printable(f"{done} {what} {age((now_ms - one.at_ms) / 1000)} ago, by {one.by}{note}")
+    for skip in skipped:
+        what = f"{skip.topic}[{skip.partition}] offset {skip.offset}"
+        if skip.persistence_id is not None:
+            what = f"{skip.persistence_id!r}/{skip.sequence_nr} ({what})"
+        done = "skipped" if skip.action == "skip" else "discarded"
+        note = f": {skip.note}" if skip.note else ""
+        yield printable(
+            f"{done} {what} {age((now_ms - skip.at_ms) / 1000)} ago, by {skip.by}{note}"
+        )
 
 
 def event_name(event: Event) -> str:

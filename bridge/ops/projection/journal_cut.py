@@ -191,8 +191,10 @@ class JournalCut:
             partitions = max(1, sum(name == topic for name, _ in self._logs))
             facts = TopicFacts(topic, "", partitions, _ANY_SIZE, -1, NO_LIMIT_MS, NO_LIMIT_MS, True)
             encoded = encoders[topic].encode([row for _, row in some], {topic: facts}, 0)
-            for (event, _), one in zip(some, encoded, strict=True):
-                yield event._replace(record=next(iter(one.records), None), problem=one.problem)
+            for (event, _), encoded_row in zip(some, encoded, strict=True):
+                yield event._replace(
+                    record=next(iter(encoded_row.records), None), problem=encoded_row.problem
+                )
 
     def _incomplete(self, evidence: str) -> OperatorError:
         return self._refusal(

@@ -208,8 +208,8 @@ class JournalReplays:
         self._intact = {topic for topic, _ in replays.below} - with_loss
         self._with_expired_entities = {
             topic
-            for (topic, _), one in replays.reached.items()
-            if one.offset > DEDUPE_WINDOW_OFFSETS
+            for (topic, _), reached in replays.reached.items()
+            if reached.offset > DEDUPE_WINDOW_OFFSETS
         }
 
     def covers(self, topic: str, partition: int, offset: int) -> bool:  # noqa: ARG002

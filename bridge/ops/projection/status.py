@@ -24,7 +24,9 @@ async def projection_status(projection: ProjectionSpec, config: Config) -> dict[
     name, control = projection.name, control_of(projection.store)
     # Read before the high watermarks, so that no offset is beyond them.
     stored = await projection.store.stored(name)
-    failures = {one.key[1:]: one for one in await control.failures(name)} if control else {}
+    failures = (
+        {failure.key[1:]: failure for failure in await control.failures(name)} if control else {}
+    )
     waiting = await control.waiting(name) if control else ()
     topics = await asyncio.to_thread(SubscribedTopics, projection, config)
     owners = await asyncio.to_thread(_owners, config, name)
@@ -41,7 +43,9 @@ async def projection_status(projection: ProjectionSpec, config: Config) -> dict[
         for tp, log in sorted(topics.logs.items())
     ]
     left = events_left(stored)
-    errors = (_error_json(one, stored.get(tp)) for tp, one in failures.items() if _is_journal(tp))
+    errors = (
+        _error_json(failure, stored.get(tp)) for tp, failure in failures.items() if _is_journal(tp)
+    )
     blocking = next((error for error in errors if error and error["blocking"]), None)
     return {
         "projection": name,
@@ -64,14 +68,17 @@ def status_lines(status: Mapping[str, Any], now_ms: int) -> Iterator[str]:
             yield f"    {error_line(rebuild['error'], now_ms)}"
     for topic in status["missing_topics"]:
         yield f"  topic {topic} does not exist: no event has had its tag yet, or that is misspelled"
-    names = ["{topic}[{partition}]".format_map(one) for one in status["partitions"]]
+    names = ["{topic}[{partition}]".format_map(partition) for partition in status["partitions"]]
     width = max(map(len, ["partition", *names]))
     if names:
         yield f"  {'partition':{width}}{'offset':>12}{'lag':>12}  owner"
-    for name, one in zip(names, status["partitions"], strict=True):
-        offset, owner = "-" if one["offset"] is None else one["offset"], one["owner"] or "-"
-        yield f"  {name:{width}}{offset:>12}{one['lag']:>12}  {printable(owner)}"
-        if error := one["last_error"]:
+    for name, partition in zip(names, status["partitions"], strict=True):
+        offset, owner = (
+            "-" if partition["offset"] is None else partition["offset"],
+            partition["owner"] or "-",
+        )
+        yield f"  {name:{width}}{offset:>12}{partition['lag']:>12}  {printable(owner)}"
+        if error := partition["last_error"]:
             yield f"    {error_line(error, now_ms)}"
 
 

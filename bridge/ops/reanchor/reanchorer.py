@@ -126,7 +126,7 @@ class Reanchorer(CursorReset):
     def lines(self) -> list[str]:
         """Describe the differences, and the events that could not be compared."""
         found = self.findings.lines()
-        earlier = (f"not compared: {one}" for one in describe_losses(self._comparison.losses))
+        earlier = (f"not compared: {loss}" for loss in describe_losses(self._comparison.losses))
         if unseen := [*self._unseen(), *self._bypassed(), *earlier]:
             return [*(found or ["the topics lack no event that could be read"]), *unseen]
         return found or ["journal and topics agree"]
@@ -170,7 +170,7 @@ class Reanchorer(CursorReset):
         self._publish(self._comparison.row_filter)
         # A topic may have lost a record that nothing has replaced, so the clean-up starts over.
         config, name = self._context.config, self._context.name
-        revoke_proofs(config, name, [one.cursor for one in self._context.cursors()])
+        revoke_proofs(config, name, [stored.cursor for stored in self._context.cursors()])
         self._finish({})  # first, so that no relay waits for a failed comparison
         if self._context.journal.delete_after_ms is not None:
             verify(config, name, self._context.brokers, write_receipts=True, is_reanchored=True)
@@ -199,7 +199,9 @@ class Reanchorer(CursorReset):
         if self._comparison.trigger.is_reinstalled:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
         topics = (topic for cursor in self._cursors for topic in cursor.topics)
-        is_deleted = any(self._start.topic_ids.get(one.name) != one.topic_id for one in topics)
+        is_deleted = any(
+            self._start.topic_ids.get(topic.name) != topic.topic_id for topic in topics
+        )
         if is_deleted and trigger_numbers_events(self._context.config, self._context.name):
             unseen.append(_TOPIC_DELETED)
         return unseen
@@ -226,7 +228,7 @@ class Reanchorer(CursorReset):
     def _newly_lost(self) -> Iterator[LostEvent]:
         """Yield the lost events that no earlier re-anchoring has reported."""
         ledger = self._context.ledger()
-        for (pid, number), group in groupby(self._comparison.lost(), key=lambda one: one[:2]):
+        for (pid, number), group in groupby(self._comparison.lost(), key=lambda row: row[:2]):
             event = LostEvent(persistence_id_text(pid), number)
             topics = [record.topic for record in group]
             # Two records in one topic: the number was used again, and that event is lost too.

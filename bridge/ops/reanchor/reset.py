@@ -49,7 +49,7 @@ class CursorReset:
         self._context = context
         self._owner = process_name()
         self._context.require_no_running_relays()
-        self._cursors = [one.cursor for one in self._context.cursors()]
+        self._cursors = [stored.cursor for stored in self._context.cursors()]
         for cursor in self._cursors:
             require_same_routing(cursor, routing_of(config, journal))
         self._prepare()

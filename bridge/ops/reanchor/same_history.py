@@ -72,7 +72,7 @@ class SameHistoryReanchorer:
                 _otherwise(self._context),
                 code="reanchor-refused",
             )
-        self._cursors = [one.cursor for one in found]
+        self._cursors = [stored.cursor for stored in found]
         seal = seal_of(config, journal)
         self._sealed = seal and seal.new_positions(self._cursors)
         self._not_locked_out = seal.accepted() if seal and self._sealed else ()
@@ -236,7 +236,7 @@ def _require_not_lost(context: JournalContext, absent: dict[EncodedRowKey, Topic
         purged = list(source.purged(entities, with_rows=False)) if absent else []
         kept = dict(source.kept_from(entities))
     for (pid, number), record in absent.items():
-        known = any(one == pid and first <= number <= last for one, first, last in purged)
+        known = any(entity == pid and first <= number <= last for entity, first, last in purged)
         if number >= kept.get(pid, 0) and not known:
             raise _diverged(context, record, "lacks it")
 

@@ -42,7 +42,7 @@ def apply_seal(config: Config, journal: str, seal: Seal, accepted: Collection[st
     """
     context = JournalContext(config, journal, brokers_of(config))
     context.require_no_running_relays()
-    cursors = [one.cursor for one in context.cursors()]
+    cursors = [stored.cursor for stored in context.cursors()]
     for cursor in cursors:
         if cursor.resharding is not None:
             raise unfinished(journal, cursor.resharding)

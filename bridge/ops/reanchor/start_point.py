@@ -82,9 +82,9 @@ def find_start_point(
         OperatorError: the start cannot be determined, or the topics cannot be reused.
         BridgeError: the database or the brokers cannot be read.
     """
-    for one in cursors:
-        if one.resharding is not None and not one.resharding.reanchors:
-            raise unfinished(context.name, one.resharding)
+    for stored in cursors:
+        if stored.resharding is not None and not stored.resharding.reanchors:
+            raise unfinished(context.name, stored.resharding)
     ids = _topic_ids(cursors, topics)
     known = cursors[0] if cursors else None
     attached = _attached(context, cursors)

@@ -126,10 +126,12 @@ class TopicIndex(TempDatabase):
         self._rows(_INDEX)
 
     def _add_foreign(self, records: Iterable[TopicRecord]) -> None:
-        for one in records:
-            self._rows("INSERT OR IGNORE INTO foreign_keys VALUES (?, ?)", (one.topic, one.key))
-            if one.event_id is not None:
-                self.add_event_ids([(one.topic, one.event_id)])
+        for record in records:
+            self._rows(
+                "INSERT OR IGNORE INTO foreign_keys VALUES (?, ?)", (record.topic, record.key)
+            )
+            if record.event_id is not None:
+                self.add_event_ids([(record.topic, record.event_id)])
 
     def has_foreign_key(self, topic: str, key: bytes) -> bool:
         """Return whether another producer's record has this key."""

@@ -234,12 +234,12 @@ class Replay:
         """Encode for the events' own topics, but with the target's partitions and limits."""
         topics = dict.fromkeys(encoder.topics_of(rows), target)
         preferred = set(map(self._context.names.of_tag, self._wanted.tags))
-        for one in encoder.encode_page(rows, topics, time.time_ns() // 1_000_000):
-            if isinstance(one, EncodedBlock) and isinstance(one.records, LazyRecords):
-                records = one.records.redirected(target.name, _HEADER)
-                yield replace(one, records=records, targets=records.targets)
+        for encoded in encoder.encode_page(rows, topics, time.time_ns() // 1_000_000):
+            if isinstance(encoded, EncodedBlock) and isinstance(encoded.records, LazyRecords):
+                records = encoded.records.redirected(target.name, _HEADER)
+                yield replace(encoded, records=records, targets=records.targets)
                 continue
-            for row in single_rows([one]):
+            for row in single_rows([encoded]):
                 if row.problem:
                     raise self._refusal(row.problem, "change the topic's limit or correct the row")
                 record = next((r for r in row.records if r.topic in preferred), row.records[0])
@@ -290,6 +290,8 @@ def _require_other_topic(context: JournalContext, topic: str) -> None:
     if topic.startswith(f"{config.app}--"):  # no tag gets such a name
         is_own = topic.endswith(("--cursors", "--parked", "--dlq", "--heads"))
     else:
-        is_own = any(topic_names(config, one).may_be_tag_topic(topic) for one in config.journals)
-    if is_own or any(topic == used.name for one in context.cursors() for used in one.cursor.topics):
+        is_own = any(topic_names(config, name).may_be_tag_topic(topic) for name in config.journals)
+    if is_own or any(
+        topic == used.name for stored in context.cursors() for used in stored.cursor.topics
+    ):
         raise ConfigError(f"--to {topic}: the relays publish to this topic, or could", hint)

@@ -145,7 +145,7 @@ def _lag_after(context: JournalContext, health: JournalHealth, cursor: Cursor) -
             if e.code != "log-lost":
                 raise
             found = context.cursors()
-            latest = furthest_behind(one.cursor for one in found)
+            latest = furthest_behind(stored.cursor for stored in found)
             if latest is None or latest.position == cursor.position:
                 raise
             cursor = latest
@@ -169,7 +169,7 @@ class _Collector:
         cursors = self._cursors()
         found = slowest_cursor(cursors)
         ledger, lost_events = self._parked()
-        discovery = discovery_of((one.cursor.position for one in cursors), settings.watermark)
+        discovery = discovery_of((stored.cursor.position for stored in cursors), settings.watermark)
         status = JournalStatus(
             journal=name,
             database=settings.database,
@@ -200,7 +200,7 @@ class _Collector:
         except OperatorError as e:
             self._problems.append(e.what)
             return []
-        changes = {one.cursor.resharding for one in found if one.cursor.resharding}
+        changes = {stored.cursor.resharding for stored in found if stored.cursor.resharding}
         self._problems += [unfinished(self._context.name, change).what for change in changes]
         if slow := slowest_cursor(found):
             self._problems += _changed_topics(slow.cursor, self._context.topics)
@@ -216,8 +216,8 @@ class _Collector:
 
     def _query_identity(self, health: JournalHealth, status: JournalStatus) -> None:
         """Check every shard: a new primary may cover one shard's cursor and not another's."""
-        for one in status.shards:
-            problem = identity_mismatch(self._context, health, one.cursor)
+        for shard in status.shards:
+            problem = identity_mismatch(self._context, health, shard.cursor)
             status.identity_ok = problem is None
             if problem is not None:
                 self._problems.append(problem)

@@ -33,12 +33,12 @@ class DiscoveryStatus:
 
 def discovery_of(positions: Iterable[Position], settings: Watermark) -> DiscoveryStatus | None:
     """Sum the statistics of all shards. Return None if no position is a watermark."""
-    shards = [one for one in positions if isinstance(one, WatermarkPosition)]
+    shards = [position for position in positions if isinstance(position, WatermarkPosition)]
     if not shards:
         return None
-    slowest = min(shards, key=lambda one: one.feed)
+    slowest = min(shards, key=lambda position: position.feed)
     return DiscoveryStatus(
-        slowest.ordering, sum((one.tally for one in shards), DiscoveryStats()), settings
+        slowest.ordering, sum((shard.tally for shard in shards), DiscoveryStats()), settings
     )
 
 

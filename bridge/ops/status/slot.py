@@ -72,8 +72,8 @@ def switchover_json(standbys: Sequence[StandbySlot]) -> dict[str, Any] | None:
     """Return the worst state, with each standby's; None without standbys."""
     if not standbys:
         return None
-    worst = max((one.state for one in standbys), key=SWITCHOVER_STATES.index)
-    return {"state": worst, "standbys": [asdict(one) for one in standbys]}
+    worst = max((standby.state for standby in standbys), key=SWITCHOVER_STATES.index)
+    return {"state": worst, "standbys": [asdict(standby) for standby in standbys]}
 
 
 def switchover_text(standby: StandbySlot) -> str:
@@ -85,5 +85,5 @@ def switchover_text(standby: StandbySlot) -> str:
 
 def worst_by_standby(standbys: Sequence[StandbySlot]) -> dict[str, SwitchoverState]:
     """Return one state for each name; standbys without a physical slot can share a name."""
-    ordered = sorted(standbys, key=lambda one: SWITCHOVER_STATES.index(one.state))
-    return {one.name: one.state for one in ordered}
+    ordered = sorted(standbys, key=lambda standby: SWITCHOVER_STATES.index(standby.state))
+    return {standby.name: standby.state for standby in ordered}

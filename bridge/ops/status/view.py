@@ -35,10 +35,10 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
         "layout": status.layout,
         "ordering": status.ordering,
         "cursor": cursor_json(status.cursor) if status.cursor else None,
-        "shards": [cursor_json(one) for one in status.shards],
+        "shards": [cursor_json(shard) for shard in status.shards],
         "relays": None
         if status.relays is None
-        else [{"owner": one.owner, "shards": list(one.shards)} for one in status.relays],
+        else [{"owner": relay.owner, "shards": list(relay.shards)} for relay in status.relays],
         "pause": status.pause.as_json() if status.pause else None,
         "lag": _lag_json(status.lag, now_ms) if status.lag else None,
         "missing": _missing_json(position) if isinstance(position, GapsPosition) else None,
@@ -80,9 +80,9 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield from cursor_lines(status.cursor, by_id=status.backfills_by_id)
         since_s = (now_ms - status.cursor.cursor.committed_at_ms) / 1000
         yield "cursor age", age(since_s)
-    for one in status.shards if len(status.shards) > 1 else ():
-        at = position_text(one.cursor.position, by_id=status.backfills_by_id)
-        yield f"shard {one.cursor.shard}", f"{one.cursor.owner}, {at}"
+    for shard in status.shards if len(status.shards) > 1 else ():
+        at = position_text(shard.cursor.position, by_id=status.backfills_by_id)
+        yield f"shard {shard.cursor.shard}", f"{shard.cursor.owner}, {at}"
     yield from _relay_lines(status, now_ms)
     if status.lag is not None:
         yield "lag", _lag_text(status.lag, now_ms)
@@ -99,7 +99,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "clean-up", clean_up_text(status.clean_up, now_ms)
     if status.kept_log is not None:
         yield "log", retained_wal_text(status.kept_log)
-    yield from (("switch-over", switchover_text(one)) for one in status.standby_slots)
+    yield from (("switch-over", switchover_text(standby)) for standby in status.standby_slots)
     if status.parked is not None:
         yield "parked", _parked_text(status.parked, now_ms)
     yield from _lost_lines(status.lost_events, now_ms)
@@ -158,7 +158,7 @@ def _loss_lines(status: JournalStatus) -> Iterator[tuple[str, str]]:
 
 def _missing_json(position: GapsPosition) -> dict[str, Any]:
     ranges = position.missing.ranges
-    shown = [list(one) for one in ranges[:_SHOWN_RANGES]]
+    shown = [list(id_range) for id_range in ranges[:_SHOWN_RANGES]]
     return {"ids": position.missing.size, "ranges": len(ranges), "first": shown}
 
 

@@ -80,7 +80,7 @@ class Absences:
         if self._cut_over is None:
             return False
         if not self._cut_over_loaded:
-            self._spill.add_connector_events(one[:3] for one in self._cut_over.events())
+            self._spill.add_connector_events(event[:3] for event in self._cut_over.events())
             self._cut_over_loaded = True
         return self._spill.is_connector_event(event)
 

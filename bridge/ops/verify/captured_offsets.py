@@ -88,14 +88,14 @@ class CapturedOffsets:
 
 def capture_offsets(context: JournalContext) -> CapturedOffsets:
     """Read the state from Kafka, in the order of the attributes of `CapturedOffsets`."""
-    cursors = [one.cursor for one in context.cursors()]
+    cursors = [stored.cursor for stored in context.cursors()]
     cursor = furthest_behind(cursors)
     parked = context.ledger()
     names = context.names
     topics = _tag_topics(context.topics, names, f"{context.config.app}--", cursor)
     partitions = {name: topics[name].partitions for name in sorted(topics)}
     spans = context.offset_ranges(partitions)
-    taken, cut_over = sum(one.rows for one in cursors), context.cut_over(parked.notes)
+    taken, cut_over = sum(cursor.rows for cursor in cursors), context.cut_over(parked.notes)
     grown = grown_topics(topics, cursors)
     return CapturedOffsets(
         cursor, taken, parked, partitions, spans, cut_over, grown, names.key_hash
@@ -113,7 +113,7 @@ def open_at_capture(
         context,
         captured,
         lambda: capture_offsets(context),
-        lambda one: one.cursor,
+        lambda stored: stored.cursor,
         contents=contents,
     )
 

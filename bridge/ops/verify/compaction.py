@@ -80,4 +80,6 @@ class Compaction:
 
     @cached_property
     def _keys_since(self) -> set[tuple[str, bytes | None]]:
-        return {(one.topic, one.key) for one in self._later() if one.sequence_nr is not None}
+        return {
+            (record.topic, record.key) for record in self._later() if record.sequence_nr is not None
+        }

@@ -209,7 +209,9 @@ class IncrementalCheck:
     def _carried_over(self, captured: CapturedOffsets) -> Iterator[FoundRecord]:
         """Return the carried-over records, except those of topics that were deleted since."""
         names = self._numbers.names
-        return (one for one in self._ahead.found() if names[one.topic] in captured.partitions)
+        return (
+            record for record in self._ahead.found() if names[record.topic] in captured.partitions
+        )
 
     def _spans(self, captured: CapturedOffsets) -> OffsetRanges:
         """Return the offsets added to each partition since the previous round."""

@@ -70,7 +70,7 @@ class PayloadParser:
         try:
             return self._codec.parse(event.payload)
         except ValidationError as e:
-            problems = [self._describe(one["loc"], one["type"]) for one in e.errors()]
+            problems = [self._describe(detail["loc"], detail["type"]) for detail in e.errors()]
         # Raised outside the `except` block: pydantic's error quotes the payload.
         if event.deleted:
             problems = ["it is a tombstone; register a function with `on_deleted`"]
@@ -130,7 +130,7 @@ class Dispatcher:
         scope = dict(sys._getframe(1).f_locals)  # a string annotation may name a local class
         if len(types) == 1 and callable(types[0]) and not isinstance(types[0], type):
             return self._register(types[0], (), scope)
-        if not all(isinstance(one, str) and one for one in types):
+        if not all(isinstance(event_type, str) and event_type for event_type in types):
             raise ConfigError(
                 "Dispatcher.on takes the names of event types",
                 'write .on("OrderPlaced"), and annotate a parameter with the model',
@@ -173,10 +173,11 @@ class Dispatcher:
                 f"{route.name} names no event type",
                 'annotate a parameter with a pydantic model or a dataclass, or write .on("Type")',
             )
-        for one in types:
-            if one in self._routes:
+        for event_type in types:
+            if event_type in self._routes:
                 raise ConfigError(
-                    f"{route.name}: event type {one!r} already goes to {self._routes[one].name}",
+                    f"{route.name}: event type {event_type!r} already goes to "
+                    f"{self._routes[event_type].name}",
                     "register one function for each type",
                 )
         self._routes.update(dict.fromkeys(types, route))

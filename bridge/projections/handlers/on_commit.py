@@ -77,7 +77,7 @@ class OnCommitBacklog:
             scope: encloses them on that thread.
         """
         batch = _Batch(functions)
-        self._batches = [*(one for one in self._batches if one.left), batch]
+        self._batches = [*(batch for batch in self._batches if batch.left), batch]
         with suppress(TimeoutError):
             async with asyncio.timeout(wait_s):
                 await call_on_thread(batch.run, scope)
@@ -97,15 +97,19 @@ class OnCommitBacklog:
         batches, self._batches = self._batches, []
         next_log_s = 0.0
         try:
-            while any(one.left and monotonic() < one.progressed_s + HUNG_S for one in batches):
+            while any(
+                batch.left and monotonic() < batch.progressed_s + HUNG_S for batch in batches
+            ):
                 if monotonic() >= next_log_s:
                     next_log_s = monotonic() + _LOG_EVERY_S
-                    _log.warning("on_commit_pending", number=sum(len(one.left) for one in batches))
+                    _log.warning(
+                        "on_commit_pending", number=sum(len(batch.left) for batch in batches)
+                    )
                 await asyncio.sleep(_POLL_S)
         finally:
             for batch in batches:
                 batch.is_dropped = True
-            dropped, self._lost = self._lost + sum(len(one.left) for one in batches), 0
+            dropped, self._lost = self._lost + sum(len(batch.left) for batch in batches), 0
             if dropped:
                 _log.error("on_commit_dropped", number=dropped)
         if dropped:

@@ -33,7 +33,8 @@ def is_kind(function: _Function, test: Callable[[object], bool]) -> bool:
 def is_async(function: _Function) -> bool:
     """Return whether a function, or the one that it decorates, is `async def`."""
     return any(
-        is_kind(one, inspect.iscoroutinefunction) for one in (function, inspect.unwrap(function))
+        is_kind(candidate, inspect.iscoroutinefunction)
+        for candidate in (function, inspect.unwrap(function))
     )
 
 

@@ -31,7 +31,7 @@ def with_backported_typed_dicts(kind: Any, outer: tuple[type, ...] = ()) -> Any:
         backport.__pydantic_config__ = getattr(kind, "__pydantic_config__", None)
         return backport
     given = getattr(kind, "__args__", ()) if get_args(kind) else ()  # without Annotated's metadata
-    arguments = tuple(with_backported_typed_dicts(one, outer) for one in given)
+    arguments = tuple(with_backported_typed_dicts(hint, outer) for hint in given)
     if arguments == given:
         return kind
     if isinstance(kind, UnionType):

@@ -206,10 +206,14 @@ class MemoryStore:
 
     def restart(self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]) -> None:
         """Replace a projection's offsets, and forget which events it has applied."""
-        epochs = {key[1:]: one.epoch for key, one in self._offsets.items() if key[0] == projection}
-        self._offsets = {key: one for key, one in self._offsets.items() if key[0] != projection}
-        self._heads = {key: one for key, one in self._heads.items() if key[0] != projection}
-        self._late = {key: one for key, one in self._late.items() if key[0] != projection}
+        epochs = {
+            key[1:]: stored.epoch for key, stored in self._offsets.items() if key[0] == projection
+        }
+        self._offsets = {
+            key: stored for key, stored in self._offsets.items() if key[0] != projection
+        }
+        self._heads = {key: head for key, head in self._heads.items() if key[0] != projection}
+        self._late = {key: seen for key, seen in self._late.items() if key[0] != projection}
         for tp, (topic_id, offset) in starts.items():
             stored = StoredOffset(epochs.get(tp, 0) + 1, offset, topic_id, None)
             self._offsets[PartitionKey(projection, *tp)] = stored
@@ -217,14 +221,14 @@ class MemoryStore:
     def unmark(self, projection: str, mark: str) -> Sequence[PartitionKey]:
         """Change offsets and heads as `StoreControl.end_rebuild` says; return the deleted keys."""
         deleted = []
-        for key, one in list(self._offsets.items()):
-            if key.projection == projection and one.topic_id == mark:
+        for key, stored in list(self._offsets.items()):
+            if key.projection == projection and stored.topic_id == mark:
                 deleted.append(key)
                 del self._offsets[key]
                 self._heads = {at: head for at, head in self._heads.items() if at[:2] != key[:2]}
-            elif key.projection == projection and one.topic_id.startswith(mark):
-                topic_id = one.topic_id.removeprefix(mark)
-                self._offsets[key] = replace(one, epoch=one.epoch + 1, topic_id=topic_id)
+            elif key.projection == projection and stored.topic_id.startswith(mark):
+                topic_id = stored.topic_id.removeprefix(mark)
+                self._offsets[key] = replace(stored, epoch=stored.epoch + 1, topic_id=topic_id)
         return deleted
 
     def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]:
@@ -237,9 +241,9 @@ class MemoryStore:
 
     def applied_of(self, projection: str) -> Iterator[tuple[str, EntityKey, int]]:
         """Yield topic, entity and sequence number of a projection's heads and late events."""
-        for (name, topic, entity, *_), one in (self._heads | self._late).items():
+        for (name, topic, entity, *_), seen in (self._heads | self._late).items():
             if name == projection:
-                yield topic, entity, one.sequence_nr
+                yield topic, entity, seen.sequence_nr
 
     async def call_plain(
         self, tx: dict[Any, Any], function: Callable[[dict[Any, Any]], object]
@@ -361,8 +365,12 @@ class MemoryControl:
         self._extend_history(projection, plan)
         self._store.restart(projection, {**starts, **plan.rows})
         self._topics[projection] = topics
-        self._failures = {key: one for key, one in self._failures.items() if key[0] != projection}
-        self._letters = {key: one for key, one in self._letters.items() if key[0] != projection}
+        self._failures = {
+            key: failure for key, failure in self._failures.items() if key[0] != projection
+        }
+        self._letters = {
+            key: letter for key, letter in self._letters.items() if key[0] != projection
+        }
 
     async def offset_rows(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
         return self._store.offset_rows(projection)
@@ -393,13 +401,15 @@ class MemoryControl:
         self._failures[failure.key] = failure
 
     async def failures(self, projection: str) -> Sequence[PartitionFailure]:
-        return [one for key, one in sorted(self._failures.items()) if key[0] == projection]
+        return [failure for key, failure in sorted(self._failures.items()) if key[0] == projection]
 
     async def add_dead_letters(
         self, tx: Any, projection: str, letters: Sequence[DeadLetter]
     ) -> bool:
         firsts = {entity_of(letter.event): letter for letter in reversed(letters)}
-        if not all(one.error or self.is_waiting(projection, key) for key, one in firsts.items()):
+        if not all(
+            first.error or self.is_waiting(projection, key) for key, first in firsts.items()
+        ):
             return False
 
         def add() -> None:
@@ -475,7 +485,7 @@ class MemoryControl:
         queues = (queue for key, queue in self._letters.items() if key[0] == projection)
         self._unapplied[projection] = [
             *(event for event in self._unapplied[projection] if not is_passed(event)),
-            *(one.event for queue in queues for one in queue if not one.event.replayed),
+            *(letter.event for queue in queues for letter in queue if not letter.event.replayed),
         ]
         kept = self._kept_heads[projection]
         kept |= {key: max(number, kept.get(key, number)) for key, number in heads.items()}

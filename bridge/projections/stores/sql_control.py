@@ -185,7 +185,7 @@ class SqlControl:
                         return False
                 if letters:
                     await tx.execute(
-                        insert(table), [_letter_row(projection, one) for one in letters]
+                        insert(table), [_letter_row(projection, letter) for letter in letters]
                     )
         return True
 
@@ -216,9 +216,9 @@ class SqlControl:
             while True:
                 is_fresh = not queue.heap
                 newer = numbers.where(table.c.id > (0 if is_fresh else queue.newest))
-                for one in await connection.execute(newer):
-                    heappush(queue.heap, (one.sequence_nr, one.id))
-                    queue.newest = max(queue.newest, one.id)
+                for newer_row in await connection.execute(newer):
+                    heappush(queue.heap, (newer_row.sequence_nr, newer_row.id))
+                    queue.newest = max(queue.newest, newer_row.id)
                 while queue.heap:
                     first = select(table).where(table.c.id == queue.heap[0][1])
                     if row := (await connection.execute(first)).first():

@@ -121,14 +121,14 @@ class Applier:
     @property
     def error(self) -> BridgeError | None:
         """What a partition waits for: a server, or a handler that is slow."""
-        errors = (one.error for one in self._failures.retries.values())
+        errors = (retries.error for retries in self._failures.retries.values())
         return self._slow or next(filter(None, errors), None)
 
     @property
     def pausing(self) -> set[PartitionId]:
         """The partitions that wait for their next try."""
         retries, now = self._failures.retries.items(), now_s()
-        return {(key.topic, key.partition) for key, one in retries if one.resume_s > now}
+        return {(key.topic, key.partition) for key, retry in retries if retry.resume_s > now}
 
     def blocking_call(self, blocked_s: float) -> BridgeError | None:
         """Blame a call of the handler if the event loop is blocked too long; for any thread."""

@@ -43,7 +43,7 @@ class PartitionClaimer:
             return
         control = require_control(self._store, "start='now'")
         found = await asyncio.to_thread(self._topics.identities, topics)
-        partitions = [(one.name, p) for one in found.values() for p in range(one.partitions)]
+        partitions = [(topic.name, p) for topic in found.values() for p in range(topic.partitions)]
         ends = await asyncio.to_thread(self._logs.stable_ends, partitions)
         starts = {tp: PartitionStart(found[tp[0]].topic_id, end) for tp, end in ends.items()}
         await control.initialize(name, starts or _NO_TOPICS)

@@ -129,7 +129,7 @@ class SwitchBarrier:
 
     async def _read_offsets(self) -> None:
         stored = await self._projection.store.stored(self._projection.name)
-        self._applied = {tp: one.next_offset for tp, one in stored.items()}
+        self._applied = {tp: offset.next_offset for tp, offset in stored.items()}
 
     async def _read_cursors(self, topic: TopicIdentity) -> Sequence[Cursor]:
         """Return the cursors. Tolerate unreadable ones until the topic is known to have grown.

@@ -105,8 +105,8 @@ class PauseWatch:
             self._store = store
             now_ms = time.time_ns() // 1_000_000
             before = self.pause
-            self.pause = next((one for one in stored if one.is_active(now_ms)), None)
-            expired = (one.name for one in stored if not one.is_active(now_ms))
+            self.pause = next((pause for pause in stored if pause.is_active(now_ms)), None)
+            expired = (pause.name for pause in stored if not pause.is_active(now_ms))
             if before is not None and before.name in expired:
                 _log.warning("pause_expired", by=before.by, reason=before.reason)
             written = self._last_offset not in (None, store.last_offset)

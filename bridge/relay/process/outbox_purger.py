@@ -65,12 +65,12 @@ def published_by_all(config: Config, journal: str, brokers: Brokers) -> JournalP
         BridgeError: the brokers cannot be queried.
     """
     shards = config.relay.shards
-    stores = (cursor_store(config, journal, one, brokers.settings) for one in range(shards))
+    stores = (cursor_store(config, journal, shard, brokers.settings) for shard in range(shards))
     cursors = [cursor for store in stores if (cursor := store.latest()) is not None]
     slowest = furthest_behind(cursors)
-    if slowest is None or len(cursors) < shards or any(one.resharding for one in cursors):
+    if slowest is None or len(cursors) < shards or any(cursor.resharding for cursor in cursors):
         return None
-    if any(one.identity.timeline != slowest.identity.timeline for one in cursors):
+    if any(cursor.identity.timeline != slowest.identity.timeline for cursor in cursors):
         return None  # a shard has not passed a switch-over, and its position may mean nothing here
     # Read after the cursors, so that it includes everything parked before them.
     ledger = read_parked(config, journal, brokers.topics, brokers.settings)

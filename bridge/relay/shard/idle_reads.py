@@ -62,14 +62,14 @@ class IdleReads:
 
     def close(self) -> None:
         sockets, self._sockets, self._last = self._sockets, None, None
-        for one in sockets or ():
-            one.close()
+        for end in sockets or ():
+            end.close()
 
     def _wait(self, wait: Callable[[float, int], None], wait_ms: float) -> None:
         if self._sockets is None:
             sockets = socket.socketpair()
-            for one in sockets:
-                one.setblocking(False)
+            for end in sockets:
+                end.setblocking(False)
             self._sockets = sockets
         wakeup = self._sockets[0]
         if not self._is_woken:

@@ -34,11 +34,13 @@ def with_originals(
     if not (ids := ids.union(parked)):
         return rows
     page: list[Encoded[OutboundRecord]] = []
-    for one in rows:
-        if isinstance(one, EncodedBlock) and not ids.isdisjoint(map(itemgetter(0), one.rows)):
-            page += one
+    for encoded in rows:
+        if isinstance(encoded, EncodedBlock) and not ids.isdisjoint(
+            map(itemgetter(0), encoded.rows)
+        ):
+            page += encoded
         else:
-            page.append(one)
+            page.append(encoded)
     sources = {
         at: row.source
         for at, row in enumerate(page)

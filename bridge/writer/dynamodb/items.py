@@ -42,7 +42,7 @@ def attribute_size(attribute: Mapping[str, Any]) -> int:
         case "B":
             return len(value)
         case "L":
-            return 3 + sum(1 + attribute_size(one) for one in value)
+            return 3 + sum(1 + attribute_size(item) for item in value)
         case "M":
             return 3 + sum(1 + len(name.encode()) + attribute_size(v) for name, v in value.items())
         case _:

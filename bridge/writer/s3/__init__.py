@@ -84,7 +84,7 @@ def _body(persistence_id: str, events: Sequence[EventFields]) -> bytes:
     document = {
         "persistence_id": persistence_id,
         "append_id": uuid.uuid4().hex,  # makes the bytes unique, even for equal events
-        "events": [{**one, "payload": b64encode(one["payload"]).decode()} for one in events],
+        "events": [{**event, "payload": b64encode(event["payload"]).decode()} for event in events],
     }
     text = json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
     if len(events) > EVENTS_MAX or len(text) > BYTES_MAX:

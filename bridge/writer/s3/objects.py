@@ -100,9 +100,9 @@ class JournalObjects:
             **({"StartAfter": self.root + after} if after else {}),
         )
         for page in pages:
-            for one in page.get("Contents", ()):
-                if not one["Key"].endswith("/"):  # a folder placeholder of a console or server
-                    yield one["Key"].removeprefix(self.root), one["Size"]
+            for listed in page.get("Contents", ()):
+                if not listed["Key"].endswith("/"):  # a folder placeholder of a console or server
+                    yield listed["Key"].removeprefix(self.root), listed["Size"]
 
     def listed(
         self, read: Callable[[str, int], T | None], folder: str, after: str, at_once: int

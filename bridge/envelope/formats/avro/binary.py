@@ -17,23 +17,25 @@ def binary_schema(top: AvroType) -> Any:
     """Return the schema to give to fastavro."""
     defined: set[AvroType] = set()
 
-    def schema(one: AvroType) -> Any:
-        if one.kind == "union":
-            return [branch(one, part) for part in one.parts]
-        if one in defined or not (one.parts or one.kind in NAMED):
-            return _name(one)
-        if one.parts:
-            key = "items" if one.kind == "array" else "values"
-            return {"type": one.kind, key: schema(one.parts[0])}
-        defined.add(one)
-        named = {"type": one.kind, "name": _name(one)}
-        if one.kind == "record":
+    def schema(avro_type: AvroType) -> Any:
+        if avro_type.kind == "union":
+            return [branch(avro_type, part) for part in avro_type.parts]
+        if avro_type in defined or not (avro_type.parts or avro_type.kind in NAMED):
+            return _name(avro_type)
+        if avro_type.parts:
+            key = "items" if avro_type.kind == "array" else "values"
+            return {"type": avro_type.kind, key: schema(avro_type.parts[0])}
+        defined.add(avro_type)
+        named = {"type": avro_type.kind, "name": _name(avro_type)}
+        if avro_type.kind == "record":
             return named | {
-                "fields": [{"name": f.name, "type": schema(f.type)} for f in one.fields]
+                "fields": [{"name": f.name, "type": schema(f.type)} for f in avro_type.fields]
             }
-        if one.kind == "enum":
-            return named | {"symbols": [f"s{n}" for n in range(len(one.attributes["symbols"]))]}
-        return named | {"size": one.attributes["size"]}
+        if avro_type.kind == "enum":
+            return named | {
+                "symbols": [f"s{n}" for n in range(len(avro_type.attributes["symbols"]))]
+            }
+        return named | {"size": avro_type.attributes["size"]}
 
     def branch(union: AvroType, part: AvroType) -> Any:
         if not _is_wrapped(union, part):
@@ -76,5 +78,5 @@ def _wrapper(union: AvroType, part: AvroType) -> str:
     return f"U{union.serial}_{part.serial}"
 
 
-def _name(one: AvroType) -> str:
-    return f"T{one.serial}" if one.kind in NAMED else one.kind
+def _name(avro_type: AvroType) -> str:
+    return f"T{avro_type.serial}" if avro_type.kind in NAMED else avro_type.kind

@@ -73,14 +73,16 @@ def read_folder(folder: Path) -> SchemaFolder:
             problems[file] = f"JSONDecodeError: {e}"
         except (OSError, ValueError) as e:
             problems[file] = str(e)
-    inner, outer = (shared_types(sources[f] for f in one if f in sources) for one in (below, own))
+    inner, outer = (
+        shared_types(sources[f] for f in folder if f in sources) for folder in (below, own)
+    )
     found, records = SchemaFolder({}, set(), {}), list[_Record]()
     for file, source in sources.items():
         try:
             records += _records(file, source, {**inner, **outer}, found.faults)
         except ValueError as e:
             problems[file] = str(e)
-    imported = {name for one in records for name in one.schema.imported}
+    imported = {name for record in records for name in record.schema.imported}
     for event_type, (first, *others) in _by_event_type(records, below).items():
         if others:
             problems[others[0].file] = f"another file is for event type {event_type!r} too"
@@ -127,7 +129,9 @@ def _records(
         shared = {**shared, **shared_types([source])}
         defined = (part for part in source if isinstance(part, dict) and "fields" in part)
         schemas = [AvroSchema(json.dumps(part), shared, lenient=True) for part in defined]
-    for record in (_Record(file, one, is_list) for one in schemas if one.type.kind == "record"):
+    for record in (
+        _Record(file, schema, is_list) for schema in schemas if schema.type.kind == "record"
+    ):
         if not isinstance(record.given_type, str | None):
             raise ValueError(f"{_TYPE_ATTRIBUTE} must be a string")
         yield record
@@ -135,16 +139,20 @@ def _records(
 
 def _by_event_type(records: list[_Record], below: list[Path]) -> dict[str, list[_Record]]:
     """Return the records that claim each event type. Lists may repeat a record."""
-    uses = Counter(short for short, _ in {(one.short_name, one.schema.name) for one in records})
+    uses = Counter(
+        short for short, _ in {(record.short_name, record.schema.name) for record in records}
+    )
     found: dict[str, list[_Record]] = {}
-    for one in sorted(records, key=lambda one: (one.file in below, one.is_listed)):
-        name = one.short_name if uses[one.short_name] == 1 else one.schema.name
-        name = name if one.is_listed else one.file.stem
-        rivals = found.setdefault(name if one.given_type is None else one.given_type, [])
+    for record in sorted(
+        records, key=lambda candidate: (candidate.file in below, candidate.is_listed)
+    ):
+        name = record.short_name if uses[record.short_name] == 1 else record.schema.name
+        name = name if record.is_listed else record.file.stem
+        rivals = found.setdefault(name if record.given_type is None else record.given_type, [])
         if not any(
-            (one.file in below and rival.file not in below)
-            or (one.is_listed and rival.schema.fingerprint == one.schema.fingerprint)
+            (record.file in below and rival.file not in below)
+            or (record.is_listed and rival.schema.fingerprint == record.schema.fingerprint)
             for rival in rivals
         ):
-            rivals.append(one)
+            rivals.append(record)
     return found

@@ -56,33 +56,41 @@ class JsonConverter:
         finally:
             self._results.clear()
 
-    def _compile(self, one: AvroType, meant: dict[str, Any] | None = None) -> Converter:
+    def _compile(self, avro_type: AvroType, meant: dict[str, Any] | None = None) -> Converter:
         """Return a type's converter; `meant` are the attributes of its field."""
-        match one.kind:
+        match avro_type.kind:
             case "union":
-                parts = [self._compile(part, meant) for part in one.parts]
-                return Union(one, parts, self._results).convert
+                parts = [self._compile(part, meant) for part in avro_type.parts]
+                return Union(avro_type, parts, self._results).convert
             case "array" | "map":
-                return partial(_array if one.kind == "array" else _map, self._compile(one.parts[0]))
+                return partial(
+                    _array if avro_type.kind == "array" else _map, self._compile(avro_type.parts[0])
+                )
             case "record":
-                return (self._records.get(one) or self._record(one)).convert
-        return self._scalar(one, meant or {})
+                return (self._records.get(avro_type) or self._record(avro_type)).convert
+        return self._scalar(avro_type, meant or {})
 
-    def _scalar(self, one: AvroType, meant: dict[str, Any]) -> Converter:
-        if one.logical and is_time(one.logical):
-            return TimeType(one.logical, self._times).from_json
-        convert = scalar_converter(one)
+    def _scalar(self, avro_type: AvroType, meant: dict[str, Any]) -> Converter:
+        if avro_type.logical and is_time(avro_type.logical):
+            return TimeType(avro_type.logical, self._times).from_json
+        convert = scalar_converter(avro_type)
         # Avro ignores a logical type beside a field's name, but it shows the unit of the numbers.
-        if one.kind in ("int", "long") and (logical := logical_type(one.kind, meant)):
+        if avro_type.kind in ("int", "long") and (logical := logical_type(avro_type.kind, meant)):
             as_time = TimeType(logical, self._times).from_json
             return lambda value: convert(value) if type(value) is int else as_time(value)
-        if one.kind == "bytes" and not one.logical and meant.get("logicalType") == "decimal":
+        if (
+            avro_type.kind == "bytes"
+            and not avro_type.logical
+            and meant.get("logicalType") == "decimal"
+        ):
             return partial(not_a_number, convert)
         return convert
 
-    def _record(self, one: AvroType) -> "_Record":
-        record = self._records[one] = _Record(one)  # before its fields, which may refer to it
-        for field in one.fields:
+    def _record(self, avro_type: AvroType) -> "_Record":
+        record = self._records[avro_type] = _Record(
+            avro_type
+        )  # before its fields, which may refer to it
+        for field in avro_type.fields:
             record.fields[field.name] = self._compile(field.type, field.attributes)
             if "default" in field.attributes:
                 try:
@@ -93,38 +101,41 @@ class JsonConverter:
                     record.unreadable_defaults.add(field.name)
         return record
 
-    def _default(self, one: AvroType, value: Any) -> object:
+    def _default(self, avro_type: AvroType, value: Any) -> object:
         """Return the datum of a default. Java accepts some in a schema that it cannot read."""
-        if one.kind == "union":
-            fitting = (part for part in one.parts if is_default(part, value, self._checked))
-            part = next(fitting, one.parts[0])
-            return branch_datum(one, part)(self._default(part, value))
+        if avro_type.kind == "union":
+            fitting = (part for part in avro_type.parts if is_default(part, value, self._checked))
+            part = next(fitting, avro_type.parts[0])
+            return branch_datum(avro_type, part)(self._default(part, value))
         with self._expanded.value(len(value) if isinstance(value, str) else 0):
-            match one.kind:
+            match avro_type.kind:
                 case "array":
-                    return [self._default(one.parts[0], item) for item in value]
+                    return [self._default(avro_type.parts[0], item) for item in value]
                 case "map":
-                    return {string(k): self._default(one.parts[0], v) for k, v in value.items()}
+                    return {
+                        string(k): self._default(avro_type.parts[0], v) for k, v in value.items()
+                    }
                 case "record":
                     return {
                         f.name: self._default(f.type, value.get(f.name, _default_of(f)))
-                        for f in one.fields
+                        for f in avro_type.fields
                     }
-            return self._scalar_default(one, value)
+            return self._scalar_default(avro_type, value)
 
-    def _scalar_default(self, one: AvroType, value: Any) -> object:
-        if one.kind in ("float", "double"):
+    def _scalar_default(self, avro_type: AvroType, value: Any) -> object:
+        if avro_type.kind in ("float", "double"):
             return float(value)
-        if one.kind not in ("bytes", "fixed"):
-            is_stored = one.logical not in ("uuid", "time-millis", "time-micros")
+        if avro_type.kind not in ("bytes", "fixed"):
+            is_stored = avro_type.logical not in ("uuid", "time-millis", "time-micros")
             return self._scalar(
-                replace(one, attributes={}) if is_stored and one.logical else one, {}
+                replace(avro_type, attributes={}) if is_stored and avro_type.logical else avro_type,
+                {},
             )(value)
         data = str.encode(value, "latin-1")
         if (
-            (one.kind == "fixed" and len(data) != one.attributes["size"])
-            or (one.logical == "decimal" and not data)
-            or (one.logical == "big-decimal" and read_big_decimal(data) is None)
+            (avro_type.kind == "fixed" and len(data) != avro_type.attributes["size"])
+            or (avro_type.logical == "decimal" and not data)
+            or (avro_type.logical == "big-decimal" and read_big_decimal(data) is None)
         ):
             raise MismatchError("is malformed")
         return data

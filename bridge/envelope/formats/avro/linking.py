@@ -48,10 +48,10 @@ def shared_types(sources: Iterable[Any]) -> SharedTypes:
     """Collect the named types of schemas. A top-level definition hides the nested ones."""
     found: dict[str, list[_Definition]] = {}
     for source in sources:
-        for one in _definitions(source, "", is_nested=False):
-            found.setdefault(_full_name(one.source, one.outer), []).append(one)
+        for definition in _definitions(source, "", is_nested=False):
+            found.setdefault(_full_name(definition.source, definition.outer), []).append(definition)
     return {
-        name: [one for one in listed if not one.is_nested] or listed
+        name: [definition for definition in listed if not definition.is_nested] or listed
         for name, listed in found.items()
     }
 
@@ -135,7 +135,9 @@ class _Linker:
             if not is_integer(source.get("size")) or source["size"] < 0:
                 raise ValueError(f"the size of {_shown(name)} must be a number of bytes")
         elif "fields" in source:
-            fields = [self._field(named, one, inner) for one in _required(source, "fields", list)]
+            fields = [
+                self._field(named, field, inner) for field in _required(source, "fields", list)
+            ]
             source = source | {"fields": fields}
         return source, named
 
@@ -158,7 +160,7 @@ def _definitions(source: Any, outer: str, *, is_nested: bool) -> Iterator[_Defin
             yield _Definition(source, outer, is_nested)
             inner = _full_name(source, outer).rpartition(".")[0]
             if kind in ("record", "error") and isinstance(fields := source.get("fields"), list):
-                parts = [one.get("type") for one in fields if isinstance(one, dict)]
+                parts = [field.get("type") for field in fields if isinstance(field, dict)]
                 yield from _definitions(parts, inner, is_nested=True)
 
 

@@ -39,21 +39,25 @@ def default_budget() -> Budget:
 def violations(types: Iterable[AvroType]) -> Iterator[str]:
     """Yield the reasons why Java refuses a schema. Raises `LimitError`."""
     budget = default_budget()
-    for one in types:
-        if one.kind == "union":
-            yield from _repeated("a union has the branch", (part.name for part in one.parts))
-        elif one.kind in NAMED:
-            found = [*_of_named(one), *(p for f in one.fields for p in _of_field(f, budget))]
-            yield from (f"{shortened(one.name)}: {problem}" for problem in found)
+    for avro_type in types:
+        if avro_type.kind == "union":
+            yield from _repeated("a union has the branch", (part.name for part in avro_type.parts))
+        elif avro_type.kind in NAMED:
+            found = [
+                *_of_named(avro_type),
+                *(p for f in avro_type.fields for p in _of_field(f, budget)),
+            ]
+            yield from (f"{shortened(avro_type.name)}: {problem}" for problem in found)
 
 
 def ignored_parts(types: Iterable[AvroType]) -> Iterator[str]:
     """Yield the logical types that readers ignore, although the author meant them."""
-    for one in types:
-        if "logicalType" in one.attributes and one.logical is None:
-            name = shortened(str(one.attributes["logicalType"]))
-            yield f"logical type {name} is unknown or invalid, so readers get a plain {one.kind}"
-        for name, kind, attributes in one.fields:
+    for avro_type in types:
+        if "logicalType" in avro_type.attributes and avro_type.logical is None:
+            name = shortened(str(avro_type.attributes["logicalType"]))
+            kind = avro_type.kind
+            yield f"logical type {name} is unknown or invalid, so readers get a plain {kind}"
+        for name, kind, attributes in avro_type.fields:
             if "logicalType" in attributes and not any(t.logical for t in (kind, *kind.parts)):
                 yield f'readers ignore the logicalType of field {name}: move it into its "type"'
 

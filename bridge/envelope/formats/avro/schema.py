@@ -106,22 +106,25 @@ def without_comments(text: str) -> str:
     return blanked + text[len(blanked) :]  # Java allows none after the schema
 
 
-def _canonical(one: AvroType, defined: set[AvroType]) -> object:
+def _canonical(avro_type: AvroType, defined: set[AvroType]) -> object:
     """Return Avro's Parsing Canonical Form, as JSON values."""
-    parts = [_canonical(part, defined) for part in one.parts]
-    if one.kind == "union":
+    parts = [_canonical(part, defined) for part in avro_type.parts]
+    if avro_type.kind == "union":
         return parts
     if parts:
-        return {"type": one.kind, "items" if one.kind == "array" else "values": parts[0]}
-    if one.kind not in NAMED or one in defined:
-        return one.name
-    defined.add(one)
-    named: dict[str, object] = {"name": one.name, "type": one.kind}
-    if one.kind == "record":
-        fields = [{"name": f.name, "type": _canonical(f.type, defined)} for f in one.fields]
+        return {
+            "type": avro_type.kind,
+            "items" if avro_type.kind == "array" else "values": parts[0],
+        }
+    if avro_type.kind not in NAMED or avro_type in defined:
+        return avro_type.name
+    defined.add(avro_type)
+    named: dict[str, object] = {"name": avro_type.name, "type": avro_type.kind}
+    if avro_type.kind == "record":
+        fields = [{"name": f.name, "type": _canonical(f.type, defined)} for f in avro_type.fields]
         return named | {"fields": fields}
-    key = "symbols" if one.kind == "enum" else "size"
-    return named | {key: one.attributes[key]}
+    key = "symbols" if avro_type.kind == "enum" else "size"
+    return named | {key: avro_type.attributes[key]}
 
 
 def _logical_types(schema: object) -> Iterator[object]:

@@ -25,33 +25,35 @@ def reader_of(top: AvroType) -> Reader:
     return _compile(top, {})
 
 
-def _compile(one: AvroType, records: dict[AvroType, Reader]) -> Reader:
-    if one in records:
-        return records[one]
-    if one.kind == "record":
+def _compile(avro_type: AvroType, records: dict[AvroType, Reader]) -> Reader:
+    if avro_type in records:
+        return records[avro_type]
+    if avro_type.kind == "record":
         fields: dict[str, Reader] = {}
-        records[one] = partial(_record, fields)  # before its fields, which may refer to it
-        readers = {field.name: _compile(field.type, records) for field in one.fields}
+        records[avro_type] = partial(_record, fields)  # before its fields, which may refer to it
+        readers = {field.name: _compile(field.type, records) for field in avro_type.fields}
         fields.update((name, read) for name, read in readers.items() if read is not _same)
-        return records[one]
-    if one.kind not in ("union", "array", "map"):
-        return _scalar(one)
-    if one.kind == "union" and len(one.choices) > 1:
-        branches = {p.serial: _naming(one, p, _compile(p, records)) for p in one.choices}
+        return records[avro_type]
+    if avro_type.kind not in ("union", "array", "map"):
+        return _scalar(avro_type)
+    if avro_type.kind == "union" and len(avro_type.choices) > 1:
+        branches = {
+            p.serial: _naming(avro_type, p, _compile(p, records)) for p in avro_type.choices
+        }
         return partial(_union, branches)
-    read = _compile(one.choices[0], records) if one.choices else _same
-    wrapper = {"union": _optional, "array": _array, "map": _map}[one.kind]
+    read = _compile(avro_type.choices[0], records) if avro_type.choices else _same
+    wrapper = {"union": _optional, "array": _array, "map": _map}[avro_type.kind]
     return _same if read is _same else partial(wrapper, read)
 
 
-def _scalar(one: AvroType) -> Reader:
-    if one.kind == "enum":
-        return {datum: symbol for symbol, datum in symbol_datums(one).items()}.__getitem__
-    if one.logical and is_time(one.logical):
-        return TimeType(one.logical, TimeRules()).to_json
-    if one.logical == "decimal":
-        return partial(read_decimal, one.attributes.get("scale", 0))
-    return _uuid if (one.kind, one.logical) == ("string", "uuid") else _same
+def _scalar(avro_type: AvroType) -> Reader:
+    if avro_type.kind == "enum":
+        return {datum: symbol for symbol, datum in symbol_datums(avro_type).items()}.__getitem__
+    if avro_type.logical and is_time(avro_type.logical):
+        return TimeType(avro_type.logical, TimeRules()).to_json
+    if avro_type.logical == "decimal":
+        return partial(read_decimal, avro_type.attributes.get("scale", 0))
+    return _uuid if (avro_type.kind, avro_type.logical) == ("string", "uuid") else _same
 
 
 def _naming(union: AvroType, branch: AvroType, read: Reader) -> Reader:
@@ -85,10 +87,10 @@ def _naming(union: AvroType, branch: AvroType, read: Reader) -> Reader:
     return read_scalar
 
 
-def _acceptor(one: AvroType) -> Reader:
-    if one.logical and is_time(one.logical):
-        return TimeType(one.logical, TimeRules()).from_json
-    return scalar_converter(one)
+def _acceptor(avro_type: AvroType) -> Reader:
+    if avro_type.logical and is_time(avro_type.logical):
+        return TimeType(avro_type.logical, TimeRules()).from_json
+    return scalar_converter(avro_type)
 
 
 def _same(datum: Any) -> Any:

@@ -88,15 +88,17 @@ class Union:
         if not fits:
             wrapped = [branch.type for branch in self._wrapped(value)]
             meant = wrapped or _discriminated(errors, value) or errors
-            deepest = max((errors[one] for one in meant), key=lambda e: len(e.path), default=None)
+            deepest = max(
+                (errors[branch] for branch in meant), key=lambda e: len(e.path), default=None
+            )
             raise deepest or MismatchError.of_type(value, "a branch of its union")
         chosen = list(fits) if len(fits) == 1 else _discriminated(fits, value) or list(fits)
         if len(chosen) > 1 and not mean_the_same(chosen, value):
-            listed = shortened(" and ".join(one.name for one in chosen))
+            listed = shortened(" and ".join(branch.name for branch in chosen))
             raise _AmbiguousError(
                 f'fits the branches {listed}; name one, as in {{"{chosen[0].name}": …}}'
             )
-        chosen.sort(key=lambda one: one.logical == "big-decimal")  # few readers know it
+        chosen.sort(key=lambda branch: branch.logical == "big-decimal")  # few readers know it
         if isinstance(datum := fits[chosen[0]], MismatchError):
             raise datum
         return datum
@@ -124,13 +126,14 @@ class Union:
 
 def mean_the_same(branches: Sequence[AvroType], value: object) -> bool:
     """Return whether a scalar is the same number, or the same string, in all these branches."""
-    if sum(one.kind in NAMED for one in branches) > 1:
+    if sum(branch.kind in NAMED for branch in branches) > 1:
         return False
     if type(value) is str:
-        return all(one.kind in ("string", "enum") for one in branches)
+        return all(branch.kind in ("string", "enum") for branch in branches)
     return type(value) is not dict and all(
-        one.logical in ("decimal", "big-decimal") or (one.kind in _NUMBERS and not one.logical)
-        for one in branches
+        branch.logical in ("decimal", "big-decimal")
+        or (branch.kind in _NUMBERS and not branch.logical)
+        for branch in branches
     )
 
 
@@ -157,14 +160,14 @@ def names(text: object, record: AvroType) -> int:
 def best_named(scores: dict[AvroType, int]) -> list[AvroType]:
     """Return the types with the highest result of `names`; none if that is 0."""
     best = max(scores.values(), default=0)
-    return [one for one, score in scores.items() if best and score == best]
+    return [branch for branch, score in scores.items() if best and score == best]
 
 
 def _discriminated(branches: Iterable[AvroType], value: Any) -> list[AvroType]:
     """Return the records that a member of the value names."""
     if type(value) is not dict:
         return []
-    return best_named({one: max(_scores(one, value), default=0) for one in branches})
+    return best_named({branch: max(_scores(branch, value), default=0) for branch in branches})
 
 
 def _scores(record: AvroType, value: dict[str, Any]) -> Iterator[int]:

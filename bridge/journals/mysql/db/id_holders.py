@@ -101,7 +101,10 @@ class MysqlHorizon:
 
 def replication_runs(session: MysqlSession) -> bool:
     """Return whether the server runs replication threads, as far as the user can see."""
-    return any(one.user == _REPLICATION and one.command != "Daemon" for one in _processes(session))
+    return any(
+        process.user == _REPLICATION and process.command != "Daemon"
+        for process in _processes(session)
+    )
 
 
 def _processes(session: MysqlSession) -> list[_Process]:
@@ -115,9 +118,11 @@ def _processes(session: MysqlSession) -> list[_Process]:
 def _running(session: MysqlSession) -> Mapping[int, _Statement]:
     """Return the statements that may allocate ids, by session."""
     return {
-        one.id: _Statement(None if one.command == _BUSY else one.text, one.seconds)
-        for one in _processes(session)
-        if one.command not in _NO_STATEMENT and one.id != session.id and not _READS.match(one.text)
+        process.id: _Statement(None if process.command == _BUSY else process.text, process.seconds)
+        for process in _processes(session)
+        if process.command not in _NO_STATEMENT
+        and process.id != session.id
+        and not _READS.match(process.text)
     }
 
 

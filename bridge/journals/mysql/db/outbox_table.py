@@ -243,7 +243,9 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         session, table = self._connected(), self._table.table
         found = columns(session, table)
         row = self._row(found)
-        if not (primary := [row.column(name) for name, one in found.items() if one.is_primary]):
+        if not (
+            primary := [row.column(name) for name, column in found.items() if column.is_primary]
+        ):
             raise no_primary_key(table)
         parts = {
             "journal_table": quoted(table),

@@ -234,7 +234,7 @@ class MysqlSource(SqlSource):
         return self._sql.get(_FILE, name, **(self._parts | chosen | parts))
 
     def _among(self, entities: Sequence[str]) -> dict[str, object]:
-        return {"entities": entities, "raw_ids": [self._sql.raw_id(one) for one in entities]}
+        return {"entities": entities, "raw_ids": [self._sql.raw_id(entity) for entity in entities]}
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
         """Return a row's state at `cursor`; a row without an id belongs to the backfill."""

@@ -79,7 +79,9 @@ class Ddl:
         more = [f"{quoted(tags.table)} WRITE"] if tags else []
         if self._table.has_keys:
             more += [f"{KEYS_TABLE} WRITE", f"{KEYS_TABLE} AS known READ"]
-        text = self.statements.get("install", "lock", more="".join(f", {one}" for one in more))
+        text = self.statements.get(
+            "install", "lock", more="".join(f", {statement}" for statement in more)
+        )
         return MysqlStep(text, on_journal=True)
 
     def drop_trigger(self, name: str, *, locked: bool = False) -> MysqlStep:

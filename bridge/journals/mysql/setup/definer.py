@@ -40,8 +40,11 @@ class Definer:
         self._session = session
         self._table = table
         self._user = str(session.value("SELECT CURRENT_USER()"))
-        self._accounts = sorted({one.definer for one in triggers.installed.values()})
-        uses = [*self._table_uses(), *(_sql("may_trigger", trigger=one) for one in table.triggers)]
+        self._accounts = sorted({trigger.definer for trigger in triggers.installed.values()})
+        uses = [
+            *self._table_uses(),
+            *(_sql("may_trigger", trigger=trigger) for trigger in table.triggers),
+        ]
         self._body = ";\n  ".join(uses)
         self._label = hashlib.sha256(self._body.encode()).hexdigest()[:8]
         self._probe = [tuple(row) for row in session.rows(_sql("of_probe"))]

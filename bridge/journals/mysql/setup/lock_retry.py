@@ -92,8 +92,9 @@ def _done(session: MysqlSession, text: str) -> bool:
 
 def _lock_timeout(session: MysqlSession, journal: str, retry: LockRetry) -> SetupError:
     holders = [
-        f"session {one.pid or one.prepared} of {one.user}, open for {one.age_s:.1f} s"
-        for one in (blockers(session) or ())[:_MAX_NAMED]
+        f"session {blocker.pid or blocker.prepared} of {blocker.user}, "
+        f"open for {blocker.age_s:.1f} s"
+        for blocker in (blockers(session) or ())[:_MAX_NAMED]
     ]
     return SetupError(
         f"no lock on {journal} within {retry.limit_s:g} s; open transactions: "

@@ -102,7 +102,8 @@ class TriggerChange:
                 *(self._ddl.drop_trigger(name, locked=True) for name in triggers.installed),
             ]
         created = (
-            MysqlStep(one.statement, on_journal=not locked) for one in triggers.needed.values()
+            MysqlStep(trigger.statement, on_journal=not locked)
+            for trigger in triggers.needed.values()
         )
         return [*steps, *created]
 

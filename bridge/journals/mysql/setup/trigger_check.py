@@ -82,13 +82,13 @@ class Triggers:
     def hide_repeats(self) -> bool:
         """Whether they drop a row that repeats an event without a trace, as before format 4."""
         return self._table.has_keys and not any(
-            REPEATED in one.body for one in self.installed.values()
+            REPEATED in trigger.body for trigger in self.installed.values()
         )
 
     @property
     def have_format_2(self) -> bool:
         """Whether any of them has format 2 or a later one."""
-        return any(one.body.startswith(FORMAT_LABEL) for one in self.installed.values())
+        return any(trigger.body.startswith(FORMAT_LABEL) for trigger in self.installed.values())
 
     def interruption(self) -> str | None:
         """Return why rows may have been written without a copy; None if nothing shows that."""
@@ -101,7 +101,7 @@ class Triggers:
         if cause := self.recreation():
             return cause
         for name in (OUTBOX, KEYS_TABLE):
-            is_used = any(name in one.body for one in self.installed.values())
+            is_used = any(name in trigger.body for trigger in self.installed.values())
             if is_used and engine_of(self._session, name) is None:
                 return f"table {name} does not exist"
         if self._table.triggers and has_uncopied(self._session):
@@ -151,7 +151,9 @@ class Triggers:
     def record(self) -> None:
         """Store the triggers' creation times, unless they are stored already."""
         if self.installed and self._key not in self.state:
-            created = json.dumps({name: one.created for name, one in self.installed.items()})
+            created = json.dumps(
+                {name: trigger.created for name, trigger in self.installed.items()}
+            )
             write_state(self._session, ("", self._table.table), {self._key: created}, once=True)
 
 

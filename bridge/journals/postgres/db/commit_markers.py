@@ -50,7 +50,7 @@ class Marker(NamedTuple):
     def first(cls, shard: int, stored: Mapping[str, str]) -> "Marker":
         """Return the first marker of the session that follows the stored ones."""
         markers = filter(None, map(cls.parse, stored.values()))
-        last = max((one.session for one in markers if one.shard == shard), default=0)
+        last = max((marker.session for marker in markers if marker.shard == shard), default=0)
         return cls(shard, last + 1, secrets.randbits(63), 1)
 
     @property

@@ -140,7 +140,9 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         with self._session() as conn:
-            lists = [one for table in self._table.by_group for one in _tags(conn, table, row_limit)]
+            lists = [
+                tags for table in self._table.by_group for tags in _tags(conn, table, row_limit)
+            ]
         return distinct_tags(self._table.layout, lists, tag_limit)
 
     def events(self, limits: EventLimits, *, marked: bool) -> Iterator[Sequence[JournalRow]]:
@@ -238,7 +240,11 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
 
     def _overtaken(self) -> Sequence[TupleRow]:
         with self._session() as conn:
-            return [row for one in self._table.by_group for row in _marks(conn, one, "overtaken")]
+            return [
+                row
+                for group_table in self._table.by_group
+                for row in _marks(conn, group_table, "overtaken")
+            ]
 
     def _receipts(self, keys: Sequence[str]) -> Sequence[TupleRow]:
         return self._rows("receipts", keys=list(keys))

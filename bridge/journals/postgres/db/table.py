@@ -158,7 +158,7 @@ class JournalTable:
     @property
     def members(self) -> tuple[tuple[str, str], ...]:
         """Schema and name of each table in `groups`."""
-        return tuple(one for group in self.groups for one in group.tables)
+        return tuple(member for group in self.groups for member in group.tables)
 
     @property
     def by_group(self) -> tuple["JournalTable", ...]:

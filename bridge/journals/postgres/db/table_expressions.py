@@ -87,11 +87,13 @@ def stored_source(table: JournalTable, *more: str, sent_up_to: int | None = None
     `sent_up_to`.
     """
 
-    def unsent(one: JournalTable) -> str:
+    def unsent(group_table: JournalTable) -> str:
         if sent_up_to is None:
-            return f" AND NOT {is_sent(one.layout, 'raw')}" if one.layout.sent else ""
-        moment = event_columns(one, "raw")["moment"]
-        return f" AND (NOT {is_sent(one.layout, 'raw')} OR {moment} > {sent_up_to:d})"
+            return (
+                f" AND NOT {is_sent(group_table.layout, 'raw')}" if group_table.layout.sent else ""
+            )
+        moment = event_columns(group_table, "raw")["moment"]
+        return f" AND (NOT {is_sent(group_table.layout, 'raw')} OR {moment} > {sent_up_to:d})"
 
     return sql.SQL(_stored_rows(table, _LOCATION | {column: column for column in more}, unsent))
 
@@ -110,7 +112,10 @@ def _stored_rows(
     table: JournalTable, further: Mapping[str, str], condition: Callable[[JournalTable], str]
 ) -> str:
     sources = [
-        _source(one, one.layout, _relation(one), further, condition(one)) for one in table.by_group
+        _source(
+            group_table, group_table.layout, _relation(group_table), further, condition(group_table)
+        )
+        for group_table in table.by_group
     ]
     return _union(sources) if sources[1:] else sources[0]
 

@@ -58,29 +58,31 @@ class Member(NamedTuple):
 def members_of(conn: Connection, table: JournalTable) -> list[Member]:
     """Return the journal's present tables, by name."""
     return [
-        one for one in tables_like(conn, table, table.schema, table.table) if one.matches(table)
+        candidate
+        for candidate in tables_like(conn, table, table.schema, table.table)
+        if candidate.matches(table)
     ]
 
 
 def member_groups(conn: Connection, table: JournalTable) -> tuple[MemberGroup, ...]:
     """Group the tables by their columns' types, without those that would fail the others' query."""
     layout = table.layout
-    members = [one for one in members_of(conn, table) if one.is_complete]
+    members = [member for member in members_of(conn, table) if member.is_complete]
     read = [*layout.stored_names, *filter(None, [layout.binary_payload])]
-    params = {"oids": [one.oid for one in members], "columns": read}
+    params = {"oids": [member.oid for member in members], "columns": read}
     types = defaultdict[int, list[tuple[str, str]]](list)
     for oid, column, type_name in conn.execute(load("catalog")["base_types"], params):
         types[oid].append((column, type_name))
     alike = defaultdict[tuple[tuple[str, str], ...], list[tuple[str, str]]](list)
-    for one in members:
-        alike[tuple(types[one.oid])].append((one.schema, one.name))
+    for member in members:
+        alike[tuple(types[member.oid])].append((member.schema, member.name))
     groups = [MemberGroup(key, tuple(tables)) for key, tables in alike.items()]
     # If no table is as expected, none needs protection, and the server may still convert them.
-    groups = [one for one in groups if _is_convertible(layout, dict(one.types))] or groups
+    groups = [group for group in groups if _is_convertible(layout, dict(group.types))] or groups
     if layout.id is None or len(groups) == 1:
         return tuple(groups)
     return tuple(
-        one._replace(ignores_id=dict(one.types)[layout.id] not in _INTEGERS) for one in groups
+        group._replace(ignores_id=dict(group.types)[layout.id] not in _INTEGERS) for group in groups
     )
 
 

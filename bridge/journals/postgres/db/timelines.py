@@ -53,14 +53,14 @@ def missing_wal(conn: Connection, timeline: int, needed: int) -> str | None:
 def missing_wal_in(history: str, timeline: int, needed: int) -> str | None:
     """Do as `missing_wal`, with the content of a history file."""
     lines = (line.split("\t", 2) for line in history.splitlines() if line.strip()[:1].isdigit())
-    ends = {int(one): (lsn(end), "".join(reason)) for one, end, *reason in lines}
+    ends = {int(timeline): (lsn(end), "".join(reason)) for timeline, end, *reason in lines}
     if timeline not in ends:
         return "that timeline is not in the server's history"
     # A standby that is promoted before it has reached its newest timeline cuts earlier ones short.
-    if (end := min(at for one, (at, _) in ends.items() if one >= timeline)) < needed:
+    if (end := min(at for ended, (at, _) in ends.items() if ended >= timeline)) < needed:
         return f"the server has its WAL up to {lsn_text(end)}, the cursor needs {lsn_text(needed)}"
-    for one, (_, reason) in ends.items():
-        if one >= timeline and reason.startswith(_RECOVERY_TARGETS):
+    for ended, (_, reason) in ends.items():
+        if ended >= timeline and reason.startswith(_RECOVERY_TARGETS):
             return f"the server comes from a point-in-time recovery ({reason.strip()})"
     return None
 

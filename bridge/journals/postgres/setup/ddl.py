@@ -280,7 +280,10 @@ def _application_relations(table: JournalTable) -> list[sql.Identifier]:
     """Return the relations that the relay reads in the table's schema."""
     tags = table.layout.tag_table
     beside = [*([tags.table] if tags else []), *[table.sequence] * table.by_id]
-    return [sql.Identifier(*one) for one in (*table.tables, *((table.schema, n) for n in beside))]
+    return [
+        sql.Identifier(*qualified)
+        for qualified in (*table.tables, *((table.schema, n) for n in beside))
+    ]
 
 
 def _drops(names: Names, drop_events: bool) -> list[str]:

@@ -66,7 +66,7 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     if not any(check_primary(conn)):
         refused = list(check_needs(conn, table, conn.info.user))
         yield from refused
-        if any(one.severity == "error" for one in refused):
+        if any(finding.severity == "error" for finding in refused):
             return  # the checks below may fail for the same reason
         yield from check_switch_over(conn)
     for name in (table.schema, table.home) if is_table else filter(None, [table.own_schema]):

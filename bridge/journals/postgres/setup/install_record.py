@@ -141,8 +141,8 @@ def _level(conn: Connection, table: JournalTable) -> Iterator[Drift]:
         yield Drift(Damage.NONE, warning(what, _UPGRADE))
 
 
-def _differing(one: dict[str, object], other: dict[str, object]) -> str:
-    return ", ".join(key for key in {**one, **other} if one.get(key) != other.get(key))
+def _differing(first: dict[str, object], other: dict[str, object]) -> str:
+    return ", ".join(key for key in {**first, **other} if first.get(key) != other.get(key))
 
 
 def _other_configuration(table: JournalTable, keys: str) -> Drift:
@@ -242,7 +242,7 @@ def _statement(table: JournalTable, name: str, **more: sql.Composable) -> str:
     }
     names = Names(table)
     outbox, sequence = (
-        names.own(one).as_string(None) for one in (table.read_table, table.sequence)
+        names.own(name).as_string(None) for name in (table.read_table, table.sequence)
     )
     added = [table.txid_column, table.ordering_column] if table.install == "columns" else []
     values |= {

@@ -77,7 +77,7 @@ def check_relay_role(
                 what = f"role {role} lacks REPLICATION, unless a role of the provider allows it"
                 findings.append(warning(what, REPLICATION_HINT))
     if not can_log_in:  # its members may have more privileges
-        return [_at_most_warning(one) for one in findings]
+        return [_at_most_warning(finding) for finding in findings]
     if not may_connect:
         what = f"role {role} may not connect to this database"
         findings.append(error(what, "grant it CONNECT", code="database-privilege"))

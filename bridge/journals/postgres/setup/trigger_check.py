@@ -26,7 +26,7 @@ def check_trigger_runs(conn: Connection, table: JournalTable) -> Iterator[Findin
     cannot = f"the trigger on {table.display_name} cannot run"
     needs = [(table.home, table.sequence, "USAGE")]
     if table.install == "outbox":
-        needs += [(table.home, table.read_table, one) for one in ("SELECT", "INSERT")]
+        needs += [(table.home, table.read_table, privilege) for privilege in ("SELECT", "INSERT")]
         if tags := table.layout.tag_table:
             needs.append((table.schema, tags.table, "SELECT"))
     function = FUNCTIONS[table.install][INSERT_TRIGGER[table.install]]

@@ -36,11 +36,11 @@ class PostgresWalHealth(PostgresHealth):
             found.append(
                 Lag(len(events), False, min(known, default=None), max(known, default=None))
             )
-            if sum(one.rows for one in found) >= limit or time.monotonic() > deadline:
+            if sum(lag.rows for lag in found) >= limit or time.monotonic() > deadline:
                 stopped = True
                 break
-        times = [ms for one in found for ms in (one.oldest_ms, one.newest_ms) if ms is not None]
-        rows_found = min(limit, sum(one.rows for one in found))
+        times = [ms for lag in found for ms in (lag.oldest_ms, lag.newest_ms) if ms is not None]
+        rows_found = min(limit, sum(lag.rows for lag in found))
         return Lag(rows_found, stopped, min(times, default=None), max(times, default=None))
 
     def kept_log(self) -> RetainedLog | None:

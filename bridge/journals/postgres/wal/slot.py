@@ -292,7 +292,9 @@ def _is_publication_changed(slot: Slot, now: SlotStatus) -> bool:
     if now.version is None or now.publication is None:
         return True
     owner, seen = now.version.partition(":")[0], now.seen_version or ""
-    before, after = (_OWN_XMIN.sub(r"\1", one) for one in (slot.publication, now.publication))
+    before, after = (
+        _OWN_XMIN.sub(r"\1", publication) for publication in (slot.publication, now.publication)
+    )
     return before != after or (seen.startswith(f"{owner}:") and seen != now.version)
 
 

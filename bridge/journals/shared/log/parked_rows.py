@@ -14,8 +14,12 @@ BACKFILL_BYTES = 134_217_728
 def event_ids(layout: Layout, events: Sequence[JournalRow]) -> list[str]:
     """Return the events' ids, to narrow a search for their rows; none unless all are plain."""
     header = reference(layout.identity or "").header
-    ids = [dict(one.metadata).get(header, "") for one in events]
-    return ids if all(one and one.isascii() and one.isprintable() for one in ids) else []
+    ids = [dict(event.metadata).get(header, "") for event in events]
+    return (
+        ids
+        if all(event_id and event_id.isascii() and event_id.isprintable() for event_id in ids)
+        else []
+    )
 
 
 def remapped(copy: JournalRow, events: Sequence[JournalRow]) -> JournalRow:

@@ -121,7 +121,7 @@ class ColumnSql:
             case TagColumn(name, _, str() as path):
                 return self._fill("tags_path", column=column(name), path=self.literal(path))
             case TagColumn(name, _, _, (_, *_) as prefixes):
-                texts = (self._fill("text", column=column(one)) for one in (*prefixes, name))
+                texts = (self._fill("text", column=column(part)) for part in (*prefixes, name))
                 joined = " || '.' || ".join(texts)
                 return self._fill("tags_value", column=f"({joined})")
             case TagColumn(name) if reference(name).members:  # the row mapper follows the path

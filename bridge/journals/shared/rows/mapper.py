@@ -115,7 +115,7 @@ class RowMapper:
             may_have_type = b'"_' in b"".join(payloads)
             event_types = list(map(manifest, payloads)) if may_have_type else [None] * len(ids)
         if not self._stores_type:
-            media_types = [one or self._content_type for one in media_types]
+            media_types = [media_type or self._content_type for media_type in media_types]
         keys = zip(*columns[SORT_KEY:], strict=True) if columns[SORT_KEY:] else [()] * len(ids)
         parsed = (map(tags_of.get, tags), times, event_types, media_types, pairs, keys)
         return list(map(new_row, zip(ids, numbers, payloads, *parsed, strict=True)))

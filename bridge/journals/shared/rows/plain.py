@@ -100,7 +100,9 @@ class _Page:
     def ids(self, *names: str) -> list[str]:
         *first, values = (self.required(name, _PRINTED_AS_CAST) for name in names)
         if first:
-            parts = ([v.replace(b"~", b"~0").replace(b"/", b"~1") for v in one] for one in first)
+            parts = (
+                [v.replace(b"~", b"~0").replace(b"/", b"~1") for v in value] for value in first
+            )
             values = list(map(b"/".join, zip(*parts, values, strict=True)))
         if max(map(len, values)) > MAX_ID_BYTES:
             raise _NotPlainError
@@ -209,7 +211,7 @@ class PlainRows:
             case TagColumn(name, "value", None, ()):
                 return page.parsed(name, PlainType.STRING, lambda tag: (tag,))
             case TagColumn(name, "value", None, prefixes):
-                columns = (page.required(one, _PRINTED_AS_CAST) for one in (*prefixes, name))
+                columns = (page.required(part, _PRINTED_AS_CAST) for part in (*prefixes, name))
                 return [(b".".join(parts).decode(),) for parts in zip(*columns, strict=True)]
         raise _NotPlainError
 

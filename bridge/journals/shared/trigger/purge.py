@@ -111,7 +111,7 @@ class SqlOutbox(LazyConnection[Handle]):
         Call it under the table's lock.
         """
         found = self._state.all_checkpoints(conn)
-        parked = frozenset(events for one in found for events in one.waiting)
+        parked = frozenset(events for progress in found for events in progress.waiting)
         return released_positions(found, self._system), parked
 
 
@@ -167,5 +167,9 @@ class ScanningOutbox(SqlOutbox[Handle], Generic[Handle, Released, Key]):
 
 def released_positions(checkpoints: Sequence[PurgeCheckpoint], system: str | None) -> list[str]:
     """Return each reader's released position in this database; none if one needs every row."""
-    positions = [one.released for one in checkpoints if one.released and one.system == system]
+    positions = [
+        checkpoint.released
+        for checkpoint in checkpoints
+        if checkpoint.released and checkpoint.system == system
+    ]
     return positions if len(positions) == len(checkpoints) else []

@@ -177,9 +177,15 @@ class RenumberedOutbox:
     ) -> None:
         if parked and (numbers := self._load()) is not None:
             parked = [
-                replace(one, waiting=((min(ends), max(ends)),))
-                for one in parked
-                if (ends := [n for run in numbers.stored(one.first, one.last) for n in run[:2]])
+                replace(parked_range, waiting=((min(ends), max(ends)),))
+                for parked_range in parked
+                if (
+                    ends := [
+                        n
+                        for run in numbers.stored(parked_range.first, parked_range.last)
+                        for n in run[:2]
+                    ]
+                )
             ]
         self._outbox.release(checkpoint, cursor, parked)
 

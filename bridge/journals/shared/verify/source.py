@@ -71,7 +71,7 @@ def state_in_backfill(position: Position | None, key: tuple[str, int], time: int
 
 def texts_of(entities: Sequence[bytes]) -> list[str]:
     """Decode record keys, leaving out those that cannot be in any journal."""
-    return [text for one in entities if (text := text_of(one)) is not None]
+    return [text for entity in entities if (text := text_of(entity)) is not None]
 
 
 def tag_reader(layout: Layout) -> TagReader:

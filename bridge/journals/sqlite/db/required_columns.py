@@ -78,7 +78,9 @@ def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
     layout = table.layout
     if len(layout.persistence_id) > 1:
         return False
-    declared = {name: one.declared.upper() for name, one in _columns(conn, table.table).items()}
+    declared = {
+        name: column.declared.upper() for name, column in _columns(conn, table.table).items()
+    }
     text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, table.table) or "")
     return (
         re.search("CHAR|CLOB|TEXT", declared.get(layout.persistence_id[0], "")) is not None

@@ -147,7 +147,7 @@ def _batch(fields: list[bytes], times: list[int], compression: Compression | Non
     """Encode records by column, so that no Python code runs for each of them."""
     if SEND_TIME in times:
         now_ms = time.time_ns() // 1_000_000
-        times = [now_ms if one == SEND_TIME else one for one in times]
+        times = [now_ms if time_ms == SEND_TIME else time_ms for time_ms in times]
     count, encoded = len(fields), VARINTS.__getitem__
     time_deltas = map(encoded, map(sub, times, repeat(times[0])))
     deltas = list(map(add, time_deltas, map(encoded, range(count))))

@@ -200,7 +200,7 @@ class Connections:
             NotSentError: all have failed.
         """
         left, running = list(addresses), set[asyncio.Task[Any]]()
-        is_connected = any(one.is_usable for one in self._open.values())
+        is_connected = any(connection.is_usable for connection in self._open.values())
         wait_s = _NEXT_BROKER_S if is_connected else _NEXT_BOOTSTRAP_S
         try:
             while True:

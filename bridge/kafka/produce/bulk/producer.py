@@ -212,7 +212,9 @@ class TransactionalProducer:
                 del self._leaders[tp]
             return
         self.unanswered.remove(leader)
-        results = {(topic, one[0]): one[1:3] for topic, some in response.topics for one in some}
+        results = {
+            (topic, record[0]): record[1:3] for topic, some in response.topics for record in some
+        }
         for tp in sent:
             code, offset = results.get(tp, (KafkaError._BAD_MSG, -1))
             if code:
@@ -260,7 +262,9 @@ class TransactionalProducer:
             self._brokers = list(brokers.values())
             codes = {topic: code for code, topic, *_ in found.topics}
             described = {
-                (topic, one[1]): one[2:] for _, topic, _, some in found.topics for one in some
+                (topic, record[1]): record[2:]
+                for _, topic, _, some in found.topics
+                for record in some
             }
             for tp in missing:
                 if tp not in described:

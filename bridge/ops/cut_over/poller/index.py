@@ -176,7 +176,7 @@ class PollerIndex(TempDatabase):
                 for partition, state in partitions.get(row.topic, {}).items()
                 if partition == row.partition or row.topic not in placed
             ]
-            strays = [Stray(*one) for one in self._rows(_STRAYS, (row.topic, row.key))]
+            strays = [Stray(*stray) for stray in self._rows(_STRAYS, (row.topic, row.key))]
             history = self._history(row) if row.topic in compacted else None
             is_repeated = content is not None
             found = RowEvidence(

@@ -249,9 +249,11 @@ class PollerPlan:
 
     def _complete_report(self) -> None:
         report, counts = self.report, self._counts.values()
-        report.records = sum(one.records for one in counts)
-        report.unmatched = sum(one.strays for one in counts)
-        report.repetitions = report.records - report.unmatched - sum(one.matched for one in counts)
+        report.records = sum(count.records for count in counts)
+        report.unmatched = sum(count.strays for count in counts)
+        report.repetitions = (
+            report.records - report.unmatched - sum(count.matched for count in counts)
+        )
         layout = self._context.journal.effective_layout
         report.lacks_ids = layout.identity is not None and layout.identity not in layout.headers
         numbers = {row.sequence_nr for rows in report.examples.values() for row in rows}

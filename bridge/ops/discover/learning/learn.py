@@ -77,14 +77,16 @@ class _Learner:
         self._revise(columns=self._proposal.columns | guesses)
 
     def _set_records(self, section: str, guesses: Guesses) -> None:
-        short = {name: one._replace(value=_short(one.value)) for name, one in guesses.items()}
+        short = {name: guess._replace(value=_short(guess.value)) for name, guess in guesses.items()}
         records = self._proposal.records
         self._revise(records={**records, section: records.get(section, {}) | short})
 
     def _learn_sent_mark(self) -> None:
         """A table with a poller is an outbox, whose events the relay numbers itself."""
         keys = {key: guess for key, guess in self._proposal.keys.items() if key != "start"}
-        columns = {key: one for key, one in self._proposal.columns.items() if key != "sequence_nr"}
+        columns = {
+            key: guess for key, guess in self._proposal.columns.items() if key != "sequence_nr"
+        }
         columns["sent"] = sent_mark(self._evidence, self._layout)
         self._revise(keys=keys, columns=columns)
         layout = self._layout
@@ -131,7 +133,9 @@ class _Learner:
         if rule is None:
             self._caveats.append(f"No column decides between {listed(evidence.record_counts)}.")
             return
-        columns = {key: one for key, one in self._proposal.columns.items() if key not in _TAG_KEYS}
+        columns = {
+            key: guess for key, guess in self._proposal.columns.items() if key not in _TAG_KEYS
+        }
         self._revise(columns=columns | rule.columns, topics=rule.topics)
 
     def _learn_key(self) -> None:

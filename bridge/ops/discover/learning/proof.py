@@ -87,9 +87,9 @@ def _differences(
     if encoded.problem:
         yield f"bridge would park the row: {redact(encoded.problem)}"
         return
-    own = next((one for one in encoded.records if one.topic == record.topic), None)
+    own = next((outbound for outbound in encoded.records if outbound.topic == record.topic), None)
     if own is None:
-        topics = ", ".join(one.topic for one in encoded.records)
+        topics = ", ".join(outbound.topic for outbound in encoded.records)
         yield f"bridge would send the row to {topics or 'no topic'}"
         return
     if record.key and record.key != own.key:

@@ -95,7 +95,7 @@ def _guess(mark: _Mark, evidence: Evidence) -> Guess:
         caveats.append("all rows have it, so no waiting row shows that it is the poller's mark")
     if isinstance(mark.value, dict):
         values = mark.value[mark.column]
-        rest = [one for one in evidence.table.statuses(mark.column) if one not in values]
+        rest = [status for status in evidence.table.statuses(mark.column) if status not in values]
         if isinstance(values, list) and len(rest) > 1:  # one of them may mean given up
             caveats.append(f"rows with {listed(rest)} are published")
     if caveats:

@@ -100,7 +100,11 @@ class SourceFinder:
         candidates = self._fitting(found, is_member=is_member)
         distinct = {plain(value) for value in found if value is not None and value is not ABSENT}
         if len(distinct) == 1:
-            candidates = [one for one in candidates if self._may_be_meant(name, one, *distinct)]
+            candidates = [
+                candidate
+                for candidate in candidates
+                if self._may_be_meant(name, candidate, *distinct)
+            ]
         if not candidates:
             return None
         best, *rivals = sorted(candidates, key=lambda candidate: self._rank(name, candidate))
@@ -144,7 +148,11 @@ class SourceFinder:
                 candidate = self._tried(keys, expected, is_member=is_member)
                 if known is None or candidate.misses < known.misses:
                     best[candidate.source] = candidate
-        return [one for one in best.values() if one.hits >= MAJORITY * (one.hits + one.misses)]
+        return [
+            candidate
+            for candidate in best.values()
+            if candidate.hits >= MAJORITY * (candidate.hits + candidate.misses)
+        ]
 
     def _possible_keys(
         self, pair_number: int, value: Any, forms: Sequence[Mapping[str, Any]]
@@ -201,8 +209,8 @@ class SourceFinder:
             yield "the poller may change this column, and bridge sends the value of the INSERT"
         # A rival that gives the same for each row is as good, unless there are too few to say.
         is_open = best.hits < ENOUGH_RECORDS and not is_named
-        rivals = [one for one in rivals if one.misses == best.misses]
-        if others := [one.source for one in rivals if is_open or one.texts != best.texts]:
+        rivals = [rival for rival in rivals if rival.misses == best.misses]
+        if others := [rival.source for rival in rivals if is_open or rival.texts != best.texts]:
             yield f"or {listed(others)}"
 
     def _has_unseen_null(self, candidate: _Candidate) -> bool:

@@ -97,8 +97,8 @@ class LateRecordFilter:
         """Read a partition backwards, until each of the keys has had a record."""
         found: dict[bytes, tuple[int, int]] = {}
 
-        def completes(one: WrittenRecord) -> bool:
-            offset, record = one
+        def completes(written: WrittenRecord) -> bool:
+            offset, record = written
             if record.key not in keys or not self._scope.may_be_own(record):
                 return False
             entry = offset, sequence_of(record)

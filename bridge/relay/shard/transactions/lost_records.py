@@ -74,7 +74,9 @@ class LostRecordFinder:
     def _starts(self, entries: Manifest) -> dict[PartitionId, WrittenRecord]:
         """Return the first record of each entry; a copy of it can only come later."""
         offsets = {tp: entry.offset for tp, entry in entries.items() if tp in self._scanner.ends}
-        found = self._scanner.first(offsets, lambda one: _begins(entries[_place(one)], one.record))
+        found = self._scanner.first(
+            offsets, lambda written: _begins(entries[_place(written)], written.record)
+        )
         compacted = {tp: at for tp, at in offsets.items() if tp not in found and self._compacts(tp)}
         found |= self._visible_ends(entries, compacted)
         self.absent |= {tp: entry for tp, entry in entries.items() if tp not in found}
@@ -88,21 +90,23 @@ class LostRecordFinder:
     ) -> dict[PartitionId, WrittenRecord]:
         """Return the entries' last records that are visible, in place of compacted first ones."""
 
-        def ends(one: WrittenRecord) -> bool:
-            return fingerprint(one.record) == entries[_place(one)].contents.last
+        def ends(written: WrittenRecord) -> bool:
+            return fingerprint(written.record) == entries[_place(written)].contents.last
 
         found = self._scanner.first(offsets, ends)
         invisible = self._invisible(found) if found else {}
-        return {tp: one for tp, one in found.items() if tp not in invisible}
+        return {tp: written for tp, written in found.items() if tp not in invisible}
 
     def _invisible(
         self, records: Mapping[PartitionId, WrittenRecord]
     ) -> dict[PartitionId, WrittenRecord]:
-        found = self._scanner.invisible({tp: [one] for tp, one in records.items()})
+        found = self._scanner.invisible({tp: [written] for tp, written in records.items()})
         invisible = {tp: some[0] for tp, some in found.items() if some}
         # A record also looks invisible if the cleaner has removed it between the two reads.
-        offsets = {tp: one.offset for tp, one in invisible.items() if self._compacts(tp)}
-        if offsets != {tp: one.offset for tp, one in self._scanner.first(offsets, bool).items()}:
+        offsets = {tp: written.offset for tp, written in invisible.items() if self._compacts(tp)}
+        if offsets != {
+            tp: written.offset for tp, written in self._scanner.first(offsets, bool).items()
+        }:
             raise outage("a partition was compacted while it was read", "no action is needed")
         return invisible
 
@@ -116,9 +120,9 @@ class LostRecordFinder:
         """
         sources = {tp: source_of(start.record) for tp, start in starts.items()}
 
-        def is_candidate(one: WrittenRecord) -> bool:
-            is_own = self._scope.may_be_own(one.record, sources[_place(one)])
-            return is_own and transaction_of(one.record.headers) is None
+        def is_candidate(written: WrittenRecord) -> bool:
+            is_own = self._scope.may_be_own(written.record, sources[_place(written)])
+            return is_own and transaction_of(written.record.headers) is None
 
         others = self._scanner.following(
             {tp: start.offset + 1 for tp, start in starts.items()},
@@ -126,7 +130,9 @@ class LostRecordFinder:
             {tp: entries[tp].contents.records - 1 for tp in starts},
             only_invisible=True,
         )
-        found = {tp: [one.record for one in (start, *others[tp])] for tp, start in starts.items()}
+        found = {
+            tp: [written.record for written in (start, *others[tp])] for tp, start in starts.items()
+        }
         for tp, records in found.items():
             count, _, last = entries[tp].contents
             if len(records) < count or fingerprint(records[-1]) != last:
@@ -142,7 +148,7 @@ class LostRecordFinder:
         """Return the first records of the transactions before these, unless they are deleted."""
         offsets = {tp: at for tp in starts if (at := entries[tp].previous) is not None}
         found = self._scanner.first(offsets, bool)
-        return {tp: one for tp, one in found.items() if one.offset == offsets[tp]}
+        return {tp: written for tp, written in found.items() if written.offset == offsets[tp]}
 
     def _entries_of(self, starts: Mapping[PartitionId, WrittenRecord]) -> Manifest:
         """Return the entries of the transactions that begin at these records."""
@@ -166,7 +172,9 @@ class LostRecordFinder:
 
         at = self._scope.cursor_partition
         end = {at: self._scanner.ends[at].end}
-        found = self._scanner.last(end, lambda one: entry_in(one) is not None, committed=False)
+        found = self._scanner.last(
+            end, lambda written: entry_in(written) is not None, committed=False
+        )
         return entry_in(found[at]) if found else None
 
 
@@ -182,7 +190,7 @@ class _TailSearch:
 
     def visible_transactions(self) -> set[TransactionId | None]:
         """Return the last transaction with visible records in each partition."""
-        return {transaction_of(one.record.headers) for one in self._last_visible.values()}
+        return {transaction_of(written.record.headers) for written in self._last_visible.values()}
 
     def lost(self, last: TransactionId, unidentified: dict[PartitionId, str]) -> LostRecords:
         """Return the invisible records of `last` and of its producer's earlier transactions."""
@@ -193,7 +201,7 @@ class _TailSearch:
         seen, lost = self._last_visible, LostRecords()
         tails = self._scanner.following(
             {tp: seen[tp].offset + 1 if tp in seen else 0 for tp in self._ends},
-            lambda one: self._scope.may_be_own(one.record) or is_committed(one.record),
+            lambda written: self._scope.may_be_own(written.record) or is_committed(written.record),
             only_invisible=True,
         )
         for tp, tail in tails.items():
@@ -232,7 +240,7 @@ class _TailSearch:
                 hanging.add(identity(record))
         wanted = set(map(identity, committed))
         visible = self._scanner.last(
-            {tp: end.stable}, lambda one: identity(one.record) in wanted, committed=True
+            {tp: end.stable}, lambda written: identity(written.record) in wanted, committed=True
         )
         return visible[tp].offset if visible else None
 
@@ -247,8 +255,8 @@ class _TailSearch:
 
     @cached_property
     def _last_visible(self) -> dict[PartitionId, WrittenRecord]:
-        def begins(one: WrittenRecord) -> bool:
-            record = one.record
+        def begins(written: WrittenRecord) -> bool:
+            record = written.record
             return transaction_of(record.headers) is not None and self._scope.may_be_own(record)
 
         return self._scanner.last(self._ends, begins, committed=True)
@@ -259,5 +267,5 @@ def _begins(entry: ManifestEntry, record: OutboundRecord) -> bool:
     return is_first and fingerprint(record) == entry.contents.first
 
 
-def _place(one: WrittenRecord) -> PartitionId:
-    return one.record.topic, one.record.partition
+def _place(written: WrittenRecord) -> PartitionId:
+    return written.record.topic, written.record.partition

@@ -96,8 +96,8 @@ class OpenTransactions:
         open_ = {tp: ends[tp].stable for tp in partitions if ends[tp].stable < ends[tp].end}
         internal = dict.fromkeys(tp for tp in open_ if scope.is_internal(tp[0]))
 
-        def is_own(one: WrittenRecord) -> bool:
-            offset, record = one
+        def is_own(written: WrittenRecord) -> bool:
+            offset, record = written
             is_at_log_start = 0 < offset == ends[record.topic, record.partition].begin
             return self.may_begin_own(record) or (is_at_log_start and scope.may_be_own(record))
 

@@ -241,7 +241,7 @@ class TransactionRecovery:
         self.writer.tracker = ManifestTracker()
         unsettled = self._settle([self.scope.cursor_partition, self.scope.parked_partition])
         tail = read_cursor_tail(self.scanner, self.scope.cursor_partition)
-        self._open.producers = {one.transaction.producer for one in tail.written}
+        self._open.producers = {written.transaction.producer for written in tail.written}
         return tail, unsettled
 
     def _visible_cursor(self, tail: CursorTail, unsettled: Unsettled) -> Cursor | None:
@@ -253,7 +253,7 @@ class TransactionRecovery:
 
     def _first_transaction(self, tail: CursorTail, last: WrittenCursor | None) -> TransactionId:
         """Skip the producers of aborted cursors too, because they may have written records."""
-        unused = [one.transaction.successor for one in tail.written]
+        unused = [written.transaction.successor for written in tail.written]
         if last is None:
             unused.append(TransactionId(self._runtime.wall_ms() * _NUMBERS_PER_MS, 0))
         return max(unused)
@@ -264,7 +264,7 @@ class TransactionRecovery:
         # The heads are read to their end even before a cursor names their topic.
         topics = {heads.name: heads} if heads else {}
         partitions = shard.partitions(topics.values())
-        for cursor in (visible, *(one.cursor for one in tail.invisible)):
+        for cursor in (visible, *(written.cursor for written in tail.invisible)):
             if cursor is not None and cursor.in_use:  # resharding changes the number of shards
                 topics |= {topic.name: topic for topic in cursor.topics}
                 partitions += Shard(shard.number, cursor.shards).partitions(cursor.topics)
@@ -401,8 +401,12 @@ def _last_committed(tail: CursorTail, finder: LostRecordFinder) -> WrittenCursor
     publish its rows again.
     """
     last = tail.last
-    later = [one for one in tail.invisible if last is None or one.transaction > last.transaction]
-    later.sort(key=lambda one: one.transaction, reverse=True)
+    later = [
+        written
+        for written in tail.invisible
+        if last is None or written.transaction > last.transaction
+    ]
+    later.sort(key=lambda written: written.transaction, reverse=True)
     return next(filter(finder.is_visible, later), last)
 
 

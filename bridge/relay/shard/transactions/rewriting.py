@@ -41,7 +41,7 @@ def in_transactions(lost: LostRecords, limits: BatchLimits) -> Iterator[LostReco
 
 
 def _fitted(record: OutboundRecord, topic: TopicFacts, now_ms: int) -> OutboundRecord:
-    as_encoded = [one for one in without_transaction(record).headers if one != LATE_HEADER]
+    as_encoded = [header for header in without_transaction(record).headers if header != LATE_HEADER]
     size = exact_size(record._replace(headers=as_encoded)) + APPENDED_HEADER_BYTES
     if size > topic.max_message_bytes:
         raise SetupError(

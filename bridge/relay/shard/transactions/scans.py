@@ -95,11 +95,11 @@ class PartitionScanner:
             for tp, some in records.items()
             if some and some[0].offset < self.ends[tp].stable
         }
-        hidden = {(*tp, one.offset) for tp, some in records.items() for one in some}
+        hidden = {(*tp, written.offset) for tp, some in records.items() for written in some}
 
-        def is_asked(one: WrittenRecord) -> bool:
-            return (one.record.topic, one.record.partition, one.offset) in hidden
+        def is_asked(written: WrittenRecord) -> bool:
+            return (written.record.topic, written.record.partition, written.offset) in hidden
 
         read = self._tails.read(spans, committed=True, keep=is_asked)
-        hidden -= {(*tp, one.offset) for tp, some in read.items() for one in some}
+        hidden -= {(*tp, written.offset) for tp, some in read.items() for written in some}
         return {tp: list(filter(is_asked, some)) for tp, some in records.items()}

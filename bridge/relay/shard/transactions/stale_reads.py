@@ -84,8 +84,8 @@ class StaleReadGuard:
             found = self._tails.ends([tp]).get(tp)
             end = max(end, found.stable if found else end)
 
-        def is_relays(one: WrittenRecord) -> bool:
-            record = one.record
+        def is_relays(written: WrittenRecord) -> bool:
+            record = written.record
             if is_state:
                 return not is_request(record.key, record.value)
             return self._may_begin_own(record)

@@ -56,7 +56,7 @@ class CursorTail(NamedTuple):
         for record, cursor, id_, _ in reversed(self.invisible):
             if last < id_ < last.successor or resumed_header(last) in record.headers:
                 return _noted_witness(record) or cursor.identity.witness
-        records = (one.record for one in self.written if one.transaction == last)
+        records = (entry.record for entry in self.written if entry.transaction == last)
         return next(map(_noted_witness, records), None)
 
 
@@ -69,7 +69,7 @@ def read_cursor_tail(scanner: PartitionScanner, tp: PartitionId) -> CursorTail:
     start = end.begin if seen is None else seen.offset + 1
     is_followed_by_marker_only = start + 1 >= end.end == end.stable
     later = [] if is_followed_by_marker_only else scanner.following({tp: start}, bool)[tp]
-    invisible = [cursor for one in later if (cursor := _written(one.record))]
+    invisible = [cursor for entry in later if (cursor := _written(entry.record))]
     if seen is None:
         return CursorTail(None, None, invisible)
     last = _written(seen.record)

@@ -197,7 +197,7 @@ class RowDecoder:
                 self._all_columns = logged
                 found = {column.name.lower(): column for column in logged}
                 self._columns = [found.get(name) or absent_column(name) for name in self._names]
-                integers = [at for at, one in enumerate(self._columns) if not one.has_length]
+                integers = [at for at, column in enumerate(self._columns) if not column.has_length]
             self._fields = plain_fields(logged, slots, integers=integers, unread=self._unread)
             self._described = (description, present)
 

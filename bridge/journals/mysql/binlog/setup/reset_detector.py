@@ -50,7 +50,7 @@ def require_same_log(session: MysqlSession, reader: tuple[str, str], display_nam
     if file in files:
         if _event_at(session, (file, offset)) == event:
             return
-    elif all(_number(one) > _number(file) for one in files):
+    elif all(_number(log_file) > _number(file) for log_file in files):
         return
     raise OperatorError(
         f"journal {display_name}: the binary log was replaced: {event} is not in {file} "

@@ -205,7 +205,7 @@ class RowEvaluator:
             return self._evaluate(row, source, is_copied=is_copied)
         except TooDeepError:
             if len(sent) > 1:
-                return [self._select([one], kinds, is_copied=is_copied)[0] for one in sent]
+                return [self._select([value], kinds, is_copied=is_copied)[0] for value in sent]
         unparsed = [path for path in row.paths if self._is_too_deep(row.column(path), source)]
         return self._evaluate(expressions(unparsed), source, is_copied=is_copied)
 

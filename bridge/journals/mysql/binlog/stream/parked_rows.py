@@ -64,9 +64,9 @@ def logged_originals(
     """Return the originals of some numbered events of a page, whose rows are `found`."""
     images: dict[object, RowImage | None] = {row.place: row.logged.image for row in found}
     return {
-        one.sequence_nr: _encoded(list(_decoded_image(image)))
-        for one in events
-        if (image := images[one.place[:2]]) is not None
+        event.sequence_nr: _encoded(list(_decoded_image(image)))
+        for event in events
+        if (image := images[event.place[:2]]) is not None
     }
 
 
@@ -86,7 +86,8 @@ class BinlogOriginals:
             described = [_described(name, column) for name, column in found.items()]
             row = RowExpressions(self._table.layout, found, "raw", copied=False)
             ids = ", ".join(
-                f"x'{one.encode().hex()}'" for one in event_ids(self._table.layout, events)
+                f"x'{event_id.encode().hex()}'"
+                for event_id in event_ids(self._table.layout, events)
             )
             statement = reading_statements(session, self._table).get(
                 "parked_rows",
@@ -94,7 +95,7 @@ class BinlogOriginals:
                 selected=", ".join(map(_selected, described)),
                 key=row.listed_key,
                 wanted=f"CAST({row.event_id} AS BINARY) IN ({ids})" if ids else "TRUE",
-                numbers=", ".join(str(one.sequence_nr) for one in events),
+                numbers=", ".join(str(event.sequence_nr) for event in events),
             )
             for block in session.blocks(statement, _BLOCK_ROWS):
                 for number, *values in block:
@@ -106,11 +107,13 @@ class BinlogOriginals:
         self, copied: _Originals, events: Sequence[JournalRow]
     ) -> Mapping[int, Original]:
         """Return the originals of `copied`, and references for the oversized rows that it lacks."""
-        partial = [one for one in events if isinstance(one, UnreadableRow) and one.is_partial]
-        huge = {one.sequence_nr for one in partial if one.payload_bytes > BACKFILL_BYTES}
-        others = [one for one in events if one.sequence_nr not in huge]
+        partial = [
+            event for event in events if isinstance(event, UnreadableRow) and event.is_partial
+        ]
+        huge = {event.sequence_nr for event in partial if event.payload_bytes > BACKFILL_BYTES}
+        others = [event for event in events if event.sequence_nr not in huge]
         found = dict(copied(others)) if others else {}
-        if lacking := [one for one in partial if one.sequence_nr not in found]:
+        if lacking := [event for event in partial if event.sequence_nr not in found]:
             with self._connect("finding") as session:
                 for event in lacking:
                     if reference := self._reference(session, event):
@@ -148,7 +151,7 @@ class BinlogOriginals:
         """Replace each copy that has a reference by the event of that row."""
         found = {at: original_of(copy) or {} for at, copy in enumerate(copies)}
         references = {
-            at: one for at, one in found.items() if one.get("format") == _REFERENCE_FORMAT
+            at: row for at, row in found.items() if row.get("format") == _REFERENCE_FORMAT
         }
         events = list(copies)
         if references:
@@ -252,7 +255,9 @@ def _size(values: Sequence[Any]) -> int:
 def _encoded(row: Sequence[_Pair]) -> Original:
     return {
         "format": _FORMAT,
-        "columns": [[one.name, one.kind.name, one.charset, one.padded_to] for one, _ in row],
+        "columns": [
+            [column.name, column.kind.name, column.charset, column.padded_to] for column, _ in row
+        ],
         "values": [as_string(value) if isinstance(value, bytes) else value for _, value in row],
     }
 

@@ -225,7 +225,10 @@ class Transactions:
 
     def _keep(self, prepared: dict[str, _Outcome], xa_id: str, outcome: _Outcome) -> None:
         prepared[xa_id] = outcome
-        if sum(one.size for one in prepared.values() if one.held) > self._limits.max_bytes:
+        if (
+            sum(outcome.size for outcome in prepared.values() if outcome.held)
+            > self._limits.max_bytes
+        ):
             outcome.held = None
 
     def _find_prepared(

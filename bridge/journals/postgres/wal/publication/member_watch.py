@@ -65,10 +65,12 @@ class MemberWatch:
         self._may_have_changed |= moves
         if not self._may_have_changed or time.monotonic() < self._due_s:
             return
-        members = [one for one in members_of(self._database.conn, self._table) if one.is_complete]
-        tables = _descendants(self._database, (one.oid for one in members))
+        members = [
+            member for member in members_of(self._database.conn, self._table) if member.is_complete
+        ]
+        tables = _descendants(self._database, (member.oid for member in members))
         unread = dict(_unread(members, tables))
-        state = self._report_joined([one for one in tables if one not in unread])
+        state = self._report_joined([member for member in tables if member not in unread])
         if state := state | self._report_unread(unread):
             self._database.commit_state(state)
         report_undone_changes(self._database, members)
@@ -79,12 +81,12 @@ class MemberWatch:
         """Log the journal's tables that are on the list; return what to store."""
         known = _recorded(self._database)
         listed = {*known["others"], *self._skipped}
-        joined = [one.name for one in tables if one.oid in listed]
+        joined = [member.name for member in tables if member.oid in listed]
         for name in joined:
             warn_of_renamed(self._table, name)
         # The log has a partition's rows under the name of its root.
-        found = _descendants(self._database, listed - {one.oid for one in tables})
-        others = {one.oid for one in found if one.oid in listed or one.is_partition}
+        found = _descendants(self._database, listed - {member.oid for member in tables})
+        others = {member.oid for member in found if member.oid in listed or member.is_partition}
         if not joined and others == set(known["others"]):
             return {}
         state = {_KEY: _entry(others, [*known["renamed"], *joined])}
@@ -92,13 +94,17 @@ class MemberWatch:
 
     def _report_unread(self, unread: Mapping[_Table, str]) -> dict[str, str]:
         """Log each of these tables once, with its hint; return what to store."""
-        new = [one for one in unread if one.oid not in self._unread]
-        for one in new:
+        new = [member for member in unread if member.oid not in self._unread]
+        for member in new:
             journal = self._table.display_name
             report_loss(
-                _log.error, LossCause.UNREAD, journal=journal, table=one.name, hint=unread[one]
+                _log.error,
+                LossCause.UNREAD,
+                journal=journal,
+                table=member.name,
+                hint=unread[member],
             )
-        self._unread = {one.oid for one in unread}
+        self._unread = {member.oid for member in unread}
         return {UNREAD_KEY: _now_ms()} if new else {}
 
 
@@ -107,8 +113,12 @@ def accept_members(database: WalDatabase, *, is_new_slot: bool) -> None:
 
     A table that has joined unreported stays listed, unless a new slot's backfill has its rows.
     """
-    alike = [one for one in tables_like(database.conn, database.table, "*", "*") if one.is_complete]
-    others = {one.oid for one in alike if not one.matches(database.table)}
+    alike = [
+        candidate
+        for candidate in tables_like(database.conn, database.table, "*", "*")
+        if candidate.is_complete
+    ]
+    others = {candidate.oid for candidate in alike if not candidate.matches(database.table)}
     if not is_new_slot:
         others.update(_recorded(database)["others"])
     database.write_state(_KEY, _entry(others, []))
@@ -157,12 +167,12 @@ def _descendants(database: WalDatabase, oids: Iterable[int]) -> list[_Table]:
 
 def _unread(members: Sequence[Member], tables: Sequence[_Table]) -> Iterator[tuple[_Table, str]]:
     """Yield each of the journal's tables whose rows the log does not deliver, with a hint."""
-    matching = {one.oid for one in members}
-    for one in tables:
-        if one.is_outside_log:
-            yield one, _UNLOGGED
-        elif not one.is_partition and one.oid not in matching:
-            yield one, _CHILD
+    matching = {member.oid for member in members}
+    for member in tables:
+        if member.is_outside_log:
+            yield member, _UNLOGGED
+        elif not member.is_partition and member.oid not in matching:
+            yield member, _CHILD
 
 
 def _recorded(database: WalDatabase) -> dict[str, Any]:

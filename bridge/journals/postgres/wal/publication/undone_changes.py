@@ -78,7 +78,7 @@ def _compare(
     database: WalDatabase, members: Sequence[Member], known: Mapping[str, str]
 ) -> _Comparison:
     found = _Comparison({}, [], [])
-    oids = [one.oid for one in members]
+    oids = [member.oid for member in members]
     for oid, key, version in database.execute("name_version"):
         oids.append(oid)
         found.versions[key] = version

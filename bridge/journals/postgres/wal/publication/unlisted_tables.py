@@ -36,8 +36,8 @@ def record_unlisted(database: WalDatabase) -> None:
     A table that was created while `bridge init` waited for its slot is not listed either.
     """
     table, listed = database.table, set(database.table.members)
-    unlisted = (one for one in members_of(database.conn, table) if one[1:3] not in listed)
-    counts = {str(one): count for one in unlisted if (count := _count(database, one)) != 0}
+    unlisted = (member for member in members_of(database.conn, table) if member[1:3] not in listed)
+    counts = {str(member): count for member in unlisted if (count := _count(database, member)) != 0}
     database.write_state(_KEY, json.dumps(counts))
     database.write_state(_LISTED_KEY, json.dumps(table.members))
 
@@ -48,9 +48,9 @@ def for_backfill(database: WalDatabase) -> JournalTable:
     if not table.is_pattern or (text := database.read_state(_LISTED_KEY)) is None:
         return table
     needed = set(map(tuple, json.loads(text)))
-    needed |= {one[1:3] for one in members_of(database.conn, table) if one.is_readable}
+    needed |= {member[1:3] for member in members_of(database.conn, table) if member.is_readable}
     groups = (g._replace(tables=tuple(filter(needed.__contains__, g.tables))) for g in table.groups)
-    return replace(table, groups=tuple(one for one in groups if one.tables) or table.groups)
+    return replace(table, groups=tuple(group for group in groups if group.tables) or table.groups)
 
 
 def unlisted_rows(database: WalDatabase) -> int:

@@ -110,7 +110,7 @@ def verdicts(
         followers: read before `copies`.
         confirmed: the slot's LSN on the primary, read after `copies`.
     """
-    by_slot = {one.slot: one for one in followers if one.slot}
+    by_slot = {follower.slot: follower for follower in followers if follower.slot}
     queried = set()
     for host, copy in copies.items():
         if isinstance(copy, BridgeError):

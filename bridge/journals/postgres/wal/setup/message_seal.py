@@ -85,7 +85,7 @@ class Lockout:
         """Return the roles that can still connect."""
         self._conn.execute(lockout_statement(self._database, "lock_out").encode())
         if roles := self._unaccepted():
-            flags = " ".join(f"--accept-loss-from {quote(one)}" for one in self._admitted())
+            flags = " ".join(f"--accept-loss-from {quote(role)}" for role in self._admitted())
             raise OperatorError(
                 f"{self._journal}: a seal cannot lock out the roles {', '.join(roles)}; a message "
                 "that one of them writes before `bridge init` has run again is lost undetected",
@@ -100,7 +100,7 @@ class Lockout:
         sessions = compose(_FILE, "sessions", is_pooled=pooled, admitted=sql.Literal(admitted))
         statements = compose(_FILE, "logging_in"), sessions
         for _ in attempts(_ENDING_S, 0.05):
-            found = [one for query in statements for (one,) in self._conn.execute(query.encode())]
+            found = [role for query in statements for (role,) in self._conn.execute(query.encode())]
             if not found:
                 return
         raise OperatorError(

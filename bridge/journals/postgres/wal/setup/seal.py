@@ -62,9 +62,11 @@ class _Constraints:
         table = self._database.table
         tables = [(table.schema, table.table)]
         if table.is_pattern:
-            tables = [(one.schema, one.name) for one in members_of(self._database.conn, table)]
+            tables = [
+                (member.schema, member.name) for member in members_of(self._database.conn, table)
+            ]
         sealed = self._sealed()
-        return [sql.Identifier(*one) for one in tables if one not in sealed]
+        return [sql.Identifier(*member) for member in tables if member not in sealed]
 
     def _alter(self, statement: str) -> None:
         execute(self._database.conn, self._database.table, [transaction([statement])], LockRetry())
@@ -98,7 +100,9 @@ class WalSeal:
                 database.write_state(SEALED_KEY, "")
                 try:
                     guard.apply()
-                    numbers = {_fingerprint(one): last_number(end_of(one)) for one in cursors}
+                    numbers = {
+                        _fingerprint(cursor): last_number(end_of(cursor)) for cursor in cursors
+                    }
                 except (OperatorError, SetupError):
                     guard.lift()
                     raise
@@ -121,9 +125,9 @@ class WalSeal:
             if slot.began == record.began:  # `apply` was interrupted before it dropped the slot
                 return {}
             sealed = {
-                one.shard: WalPosition(slot.began, 0, number)
-                for one in cursors
-                if (number := record.last_numbers.get(_fingerprint(one))) is not None
+                cursor.shard: WalPosition(slot.began, 0, number)
+                for cursor in cursors
+                if (number := record.last_numbers.get(_fingerprint(cursor))) is not None
             }
             if sealed and (gap := self._guard(database, record.accepted).gap()):
                 raise OperatorError(

@@ -197,12 +197,12 @@ class WalRowConverter:
 
     def _without_backfill(self, events: list[JournalRow]) -> list[JournalRow]:
         params = {
-            "ids": ByteArray([one.persistence_id.encode() for one in events]),
-            "numbers": "{" + ",".join([str(one.sequence_nr) for one in events]) + "}",
+            "ids": ByteArray([event.persistence_id.encode() for event in events]),
+            "numbers": "{" + ",".join([str(event.sequence_nr) for event in events]) + "}",
         }
         statement = compose("wal", "in_backfill", is_backfill=self._queries.is_backfill).encode()
         listed = {number for (number,) in self._conn.execute(statement, params)}
-        return [one for number, one in enumerate(events, start=1) if number not in listed]
+        return [event for number, event in enumerate(events, start=1) if number not in listed]
 
     def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
         strings = [raw[index] for index in TEXTS]

@@ -40,7 +40,7 @@ def logged_originals(
 ) -> Mapping[int, Original]:
     """Return the originals of some numbered events of a page, whose rows are `found`."""
     by_sort_key: dict[object, WalRow] = {row.sort_key: row for row in found}
-    rows = {one.sequence_nr: decoder.whole(by_sort_key[one.place[:2]]) for one in events}
+    rows = {event.sequence_nr: decoder.whole(by_sort_key[event.place[:2]]) for event in events}
     return {number: _encoded(row) for number, row in rows.items() if row is not None}
 
 
@@ -102,10 +102,10 @@ class WalOriginals:
             table=table,
             event_key=sql.SQL(mapped["event_key"]),
             wanted=self._has_id_of(sql.SQL(mapped["event_id"]), events),
-            numbers=sql.Literal([one.sequence_nr for one in events]),
+            numbers=sql.Literal([event.sequence_nr for event in events]),
             max_bytes=sql.Literal(BACKFILL_BYTES),
         )
-        times = {one.sequence_nr: one.timestamp_ms for one in events}
+        times = {event.sequence_nr: event.timestamp_ms for event in events}
         for number, values in database.conn.execute(statement.encode(), binary=True):
             yield number, WholeRow(relation, values, times[number])
 
