@@ -2,7 +2,7 @@
 
 They count the journal's events in commit order. A log position holds the last number, and so does
 the end of each row's sort key. So the number is committed with the records, and an event that is
-read again after a crash gets the same one.
+read again after a crash gets the same one (decision 119).
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -48,7 +48,11 @@ def numbered_places(places: Iterable[SortKey], numbers: Iterable[int]) -> Iterat
 
 
 def with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:
-    """Return the events with consecutive numbers."""
+    """Return the events with consecutive numbers.
+
+    Every event of a backlog passes here. So the rows are taken apart into columns and zipped again,
+    which avoids a call of Python code for each row.
+    """
     if not rows:
         return []
     ids, _, *others, places = zip(*rows, strict=True)
@@ -57,5 +61,6 @@ def with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:
     found = list(map(new_row, zip(*columns, strict=True)))
     if UnreadableRow not in map(type, rows):
         return found
+    # An unreadable row must keep its reason, so that it is parked under its new number.
     pairs = zip(rows, found, strict=True)
     return [old.with_values(new) if type(old) is UnreadableRow else new for old, new in pairs]

@@ -191,7 +191,7 @@ class ShardPublisher:
 
         An empty partition proves nothing, because a deposed leader may have responded, and only the
         partition's own writer can test that. So shard 0 always starts first: once it has confirmed
-        that it has no cursor, no shard has one.
+        that it has no cursor, no shard has one (decision 105).
         """
         number = self._recovery.scope.shard.number
         deadline_ms = self._runtime.clock_ms() + _FIRST_SHARD_WAIT_MS
@@ -208,6 +208,11 @@ class ShardPublisher:
     def _publish(
         self, effect: Publish[OutboundRecord], prefetch: Callable[[], None]
     ) -> Published | Failed:
+        """Commit the records of a batch, the state that they change, and the cursor after them.
+
+        All are in one transaction, so a crash at any point leaves either all of them or none. The
+        next producer then reads the cursor, and neither repeats nor skips a row.
+        """
         writer = self._recovery.writer
         try:
             if failure := self._recovery.ensure_no_open_transaction(effect.cursor.topics):
@@ -218,17 +223,9 @@ class ShardPublisher:
             return failed(e)
         if failure:
             return failure
-        began_ms = self._runtime.clock_ms()
-        sent = 0
-        for chunk in _chunks(steps, self._limits.chunk_rows):
-            rows = [step.row for step in chunk if step.row is not None]
-            if failure := writer.send_rows(rows):
-                return failure
-            sent += len(chunk)
-            prefetch()
-            late = self._runtime.clock_ms() - began_ms >= self._limits.max_ms
-            if late or self._hurried:
-                break
+        sent = self._send_rows(steps, prefetch)
+        if isinstance(sent, Failed):
+            return sent
         heads = () if self._heads is None else self._heads.records.after(steps[:sent])
         state = [*heads, *self.losses.records(), *self._recovery.confirming_records()]
         if failure := writer.send(state):
@@ -249,6 +246,23 @@ class ShardPublisher:
         self._is_first = False
         self.losses.committed()
         return Published(sent, cursor)
+
+    def _send_rows(
+        self, steps: Sequence[BatchStep[OutboundRecord]], prefetch: Callable[[], None]
+    ) -> int | Failed:
+        """Send steps until the transaction's time is up; return how many were sent."""
+        began_ms = self._runtime.clock_ms()
+        sent = 0
+        for chunk in _chunks(steps, self._limits.chunk_rows):
+            rows = [step.row for step in chunk if step.row is not None]
+            if failure := self._recovery.writer.send_rows(rows):
+                return failure
+            sent += len(chunk)
+            prefetch()
+            is_time_up = self._runtime.clock_ms() - began_ms >= self._limits.max_ms
+            if is_time_up or self._hurried:
+                break
+        return sent
 
     def _confirm_fencing(self, effect: ConfirmFencing) -> Superseded | Failed:
         if self._ownership is not None:

@@ -55,8 +55,8 @@ def ignored_parts(types: Iterable[AvroType]) -> Iterator[str]:
     for avro_type in types:
         if "logicalType" in avro_type.attributes and avro_type.logical is None:
             name = shortened(str(avro_type.attributes["logicalType"]))
-            kind = avro_type.kind
-            yield f"logical type {name} is unknown or invalid, so readers get a plain {kind}"
+            plain = avro_type.kind
+            yield f"logical type {name} is unknown or invalid, so readers get a plain {plain}"
         for name, kind, attributes in avro_type.fields:
             if "logicalType" in attributes and not any(t.logical for t in (kind, *kind.parts)):
                 yield f'readers ignore the logicalType of field {name}: move it into its "type"'

@@ -1,7 +1,8 @@
 """Prove by GTIDs that a new primary has every transaction that the relay has published.
 
 The cursor holds the GTIDs that the former primary had committed. A failover may promote a replica
-that lacks some of them, and the topics would then have events that the database has lost.
+that lacks some of them, and the topics would then have events that the database has lost
+(decision 106).
 """
 
 from bridge.core.model.gtids import Gtid, GtidState

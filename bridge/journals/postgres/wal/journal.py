@@ -2,6 +2,11 @@
 
 It needs no column and no trigger. The position is an LSN in the cursor; the journal's slot follows
 the cursor, and is never ahead of it.
+
+A slot has one position and one client, and forgets what that client confirms. But several shards
+and commands read the same WAL, and a Kafka transaction may be aborted after its rows were read. So
+each reader streams from a temporary copy of the slot, and only `WalRetention` moves the slot itself
+(decision 30).
 """
 
 from abc import ABC, abstractmethod
@@ -72,8 +77,10 @@ class _Session:
     """The resources that `attach` has opened.
 
     Attributes:
-        at: the WAL reader's position.
+        at: the WAL reader's position; None if it is unknown, so that the next read seeks.
         arrived: the LSN that includes a row for which the reader has just waited.
+        overtaken_before: the backfill may be newer than the events before this LSN, so they are
+            marked as late.
     """
 
     database: WalDatabase
@@ -204,7 +211,8 @@ class WalJournal(PostgresReader, ABC):
         conn = database.conn
         queries = self._queries = self._queries.on(conn)
         now, numbering = database.slot_status(), database.numbering()
-        if (now.confirmed or 0) > slot.began and not numbering and self._reads_whole_table(cursor):
+        has_released_log = (now.confirmed or 0) > slot.began
+        if has_released_log and not numbering and self._reads_whole_table(cursor):
             queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
             slot = replace(slot, began=now.flushed)
         rows = WalRowConverter(database, self._queries, self._limits)
@@ -247,10 +255,13 @@ class WalJournal(PostgresReader, ABC):
 
     def _first_numbered(self, session: _Session, numbering: Numbering) -> Position:
         confirmed = session.database.slot_status().confirmed or 0
-        if confirmed <= session.slot.began or self._start != "now":
+        is_at_beginning = confirmed <= session.slot.began
+        if is_at_beginning or self._start != "now":
             numbering.require_start(self.display_name, self._start)
-        if confirmed <= session.slot.began:
+        if is_at_beginning:
             return BackfillPosition(by_entity=False)
+        # The count of the released events is unknown. A number from the clock is above all of them,
+        # so no consumer takes a new event for a duplicate.
         if self._is_relay:
             warn_of_older_rows(self.display_name)
         [(now_us,)] = session.database.execute("clock_us")
@@ -272,15 +283,16 @@ class WalJournal(PostgresReader, ABC):
             raise mismatch(self._state.relay, f"its log ends before the cursor's {position}")
         if isinstance(conn := session.conn, postgres.Connection):  # no long query follows
             conn.timeout_s, conn.waiting = self._query_silence.limit_s, self._query_silence.waiting
-        session.at, session.arrived, session.copy = position, None, SlotCopy(now)
+        session.at = position
+        session.arrived = None
+        session.copy = SlotCopy(now)
         earlier = max(now.confirmed or 0, position.lsn - KEPT_BYTES)
         return self._seek(session, position, earlier, cursor)
 
     def _read_backfill(self, session: _Session, position: BackfillPosition) -> Page:
-        then = WalPosition(
-            session.slot.began, 0, session.numbering.last if session.numbering else 0
-        )
-        return session.pages.read(position, self._barrier, then)
+        last_number = session.numbering.last if session.numbering else 0
+        after_backfill = WalPosition(session.slot.began, 0, last_number)
+        return session.pages.read(position, self._barrier, after_backfill)
 
     def _read_log(self, session: _Session, position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:
@@ -292,7 +304,9 @@ class WalJournal(PostgresReader, ABC):
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
         repeated: list[RowKey] = []
-        log = end.lsn + (end.rows > 0)  # inside a transaction, `lsn` is where its commit begins
+        # Inside a transaction, `lsn` is where its commit begins. A server has the transaction only
+        # if its WAL goes beyond that.
+        log = end.lsn + 1 if end.rows else end.lsn
         # The server decodes only transactions that it has flushed.
         self._barrier.note_flushed(max(flushed, log if found else 0))
         if found or settle:
@@ -314,10 +328,7 @@ class WalJournal(PostgresReader, ABC):
         wait = partial(self._await_row, session)
         page = LivePage(rows, position, end, reached, log=str(log), repeated=repeated, wait=wait)
         if position.lsn < session.overtaken_before:
-            earlier = {row.sort_key for row in found if row.sort_key[0] < session.overtaken_before}
-            page = replace(
-                page, late={RowKey(*row[:2]) for row in rows if row.place[:2] in earlier}
-            )
+            page = replace(page, late=_committed_before(session.overtaken_before, found, rows))
         return self._finished(session, page, found)
 
     def _await_row(self, session: _Session, limit_s: float, wakeup: int) -> None:
@@ -340,6 +351,16 @@ class WalJournal(PostgresReader, ABC):
         if self._session is None or self._session.conn.closed:
             raise not_connected(self.display_name)
         return self._session
+
+
+def _committed_before(lsn: int, logged: list[WalRow], events: list[JournalRow]) -> set[RowKey]:
+    """Return the keys of the events whose logged rows were committed before an LSN."""
+    earlier = {row.sort_key for row in logged if row.sort_key[0] < lsn}
+    return {
+        RowKey(event.persistence_id, event.sequence_nr)
+        for event in events
+        if event.place[:2] in earlier  # an event's sort key also has its number
+    }
 
 
 class _StoredNumbers(WalJournal):
@@ -399,7 +420,7 @@ class _AssignedNumbers(WalJournal):
     """Reads an outbox table or logical decoding messages, and numbers the events in commit order.
 
     The slot may hold an event's only copy. So a new cursor starts where the slot is, and a parked
-    event keeps its original row in Kafka.
+    event keeps its original row in Kafka (decisions 119 and 139).
     """
 
     def attach(self, cursor: Cursor | None) -> Attached:

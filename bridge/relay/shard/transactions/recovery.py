@@ -12,7 +12,8 @@ then writes:
 4. Abort the shard's open transactions. If there were any, the next producer starts at step 1.
 5. Write the records of step 2 again, with the cursor.
 
-Steps 1 and 2 give the same result before and after an abort, so a crash at any point loses nothing.
+Steps 1 and 2 give the same result before and after an abort, so a crash at any point loses nothing
+(decisions 49 and 131).
 
 The modules of this package use these words for a transaction:
 

@@ -1,4 +1,9 @@
-"""Advance the replication slot, so that the server can remove WAL that is published."""
+"""Advance the replication slot, so that the server can remove WAL that is published.
+
+The slot may hold an event's only copy, and it cannot move back. So it follows the slowest committed
+cursor, never a reader (decision 30). The relay also keeps the slot active in between, because some
+services drop a slot that has no client (decision 107).
+"""
 
 import time
 from collections import deque
@@ -87,7 +92,6 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         self._state = PostgresState(target.relay, target.table)
         self._witness = Witness(self._state)
         self._kept = kept
-
         self._kept_s = kept_s
         self._published = 0
         self._published_at: deque[tuple[float, int]] = deque()
@@ -138,6 +142,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
 
     def purge(self) -> bool:
         database, now = self._query_slot()
+        # A margin stays before the cursors, bounded both in bytes and in time.
         lsn = max(self._published - self._kept, self._published_before(self._kept_s))
         hurries = self._wait.is_urgent and (now.retained or 0) <= _BACKLOG_BYTES
         if hurries:
@@ -146,7 +151,8 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         if lsn <= (now.confirmed or 0):
             return False
         if self._holder is not None:
-            if not (hurries or _is_backlog(now)) and (allowed := self._allowed(lsn)) is not None:
+            stays_held = not (hurries or _is_backlog(now))
+            if stays_held and (allowed := self._allowed(lsn)) is not None:
                 if allowed > (now.confirmed or 0):
                     self._holder.advance(allowed)
                 return False

@@ -1,7 +1,8 @@
 """Keep a WAL sender of bridge from counting as a synchronous standby.
 
 `synchronous_standby_names` may match any replication client, and a sender then counts as a standby
-while its client reports a flush position. A commit would return although no standby has it.
+while its client reports a flush position. A commit would return although no standby has it
+(decision 133).
 """
 
 import re
