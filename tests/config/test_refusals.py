@@ -56,7 +56,7 @@ CASES = [
     (LAYOUT, "layout: marten\n    columns: {ids: n}", ["columns.ids", "did you mean"]),
     (LAYOUT, "layout: marten\n    columns: {tags_path: $.a}", ["tags_path", "tags_column"]),
     (LAYOUT, "layout: marten\n    columns: {tags_path: a.b}", ["tags_path", "valid JSON path"]),
-    (LAYOUT, "layout: bridge\n    outbox_retention_ms: 5", ["outbox_retention_ms", "no outbox"]),
+    (LAYOUT, "layout: bridge\n    outbox_retention_ms: 5", ["outbox_retention_ms", "copy table"]),
     (LAYOUT, "layout: bridge\n    trigger: statement", ["orders.trigger", "needs install outbox"]),
     (LAYOUT, "layout: pekko-jdbc\n    trigger: statement", ["orders.trigger", "tags after"]),
     (LAYOUT, "layout: marten\n    trigger: batch", ["orders.trigger", "statement"]),
