@@ -67,6 +67,7 @@ nav:
   - Concepts:
       - guarantees.md
       - Garantien (deutsch): guarantees.de.md
+      - compatibility.md
       - how-it-works.md
       - performance.md
   - Databases:
@@ -115,6 +116,7 @@ nav:
       - operations/poller.md
       - operations/cut-over.md
       - operations/upgrade.md
+      - operations/before-1.0.md
   - Reference:
       - reference/configuration.md
       - reference/cli.md
