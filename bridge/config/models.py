@@ -102,7 +102,7 @@ class Relay(Section):
         max_payload_bytes: an event with a larger payload is parked without being fetched.
         max_metadata_bytes: the same limit for its tags, type and metadata together.
         max_tags: an event with more tags is parked.
-        transaction_max_ms: the longest that a transaction stays open.
+        transaction_max_ms: how long rows are added to a transaction at most.
         transaction_max_partitions: the most partitions that one transaction writes to.
         poll_interval_ms: the pause between polls of an idle journal.
         cache_dir: where relays of watermark journals cache published heads. With None, the heads

@@ -1,9 +1,9 @@
 """The rule that decides which rows of an outbox table may be deleted.
 
-A row may go if the poller has marked it as sent, or if each of its records was published. The
-database knows under which sequence number the relay has read a row. That number proves the records
-once every cursor has passed it, unless the event was parked or discarded, or a tag filter of that
-time left it out. For all other rows, only a comparison with the topics is proof.
+A row may go if the application's former poller has marked it as sent, or if each of its records was
+published. The database knows under which sequence number the relay has read a row. That number
+proves the records once every cursor has passed it, unless the event was parked or discarded, or a
+tag filter of that time left it out. For other rows, only a comparison with the topics is proof.
 
 A cursor alone proves nothing: it also passes rows that bypassed the log or the trigger.
 Deleting those would lose their events for good (decision 142).
@@ -175,9 +175,11 @@ class DeletionProof:
         discarded = [self.discarded[entity] for entity in self._same_entity(row, self.discarded)]
         unknown_until = max(history.unknown_until for history in self.histories)
         if number == UNNUMBERED and not discarded:
-            number = unknown_until  # as the last event that an earlier release has read
+            # A receipt of 0.4.0 proves the read, but has no number. It is judged as the last event
+            # that this release may have read. With a discarded event, it might be that one.
+            number = unknown_until
         elif number <= unknown_until or number in self.shared:
-            return False
+            return False  # its tag filter is unknown, or the relay may have dropped it as a repeat
         if any(self.published_as(number) in numbers for numbers in discarded):
             return False
         if self.passed is not None and number not in self.passed:

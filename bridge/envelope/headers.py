@@ -230,7 +230,9 @@ class HeaderFactory:
         kinds: Sequence[Kind],
         framed_metadata: Sequence[bytes] = (),
     ) -> list[bytes]:
-        """Encode each row's key, payload and `headers` as `record_fields` does, but by column.
+        """Encode each row's key, payload and headers, column by column.
+
+        The result equals that of `bridge.envelope.record_bytes.record_fields` for each row.
 
         Args:
             framed_metadata: each row's metadata, if it is encoded already.

@@ -65,12 +65,16 @@ class FilterRecorder(ForwardingReader):
         if stored is not None and stored.current == self._filter and not is_new:
             return
         highest = table.highest_read(attached.position)
-        # Shard 0 speaks for the time before any history, so that a further shard revokes nothing.
+        # The numbers that were read before the first history have an unknown filter, and so prove
+        # nothing. Only shard 0 records that limit: a shard that is added later has no history
+        # either, and would make all rows that are proven by then unproven.
         is_first = self._shard == 0
         if is_new and is_first:  # the topics may be new, and `start: now` skips rows
             table.store(_VERIFIED_KEY, "{}")
         if is_new and self._config.journals[self._name].is_outbox_from_log:
-            highest = 0  # the cursor's origin has that number, and a sibling may yet replace it
+            # The cursor's origin already excludes the skipped numbers. And this position may not
+            # last: a new shard takes over that of a shard which has a cursor.
+            highest = 0
         history = stored or FilterHistory(self._filter, highest if is_first and not is_new else 0)
         if is_new and is_first:
             history = history.with_earlier(NO_TAGS, highest)
@@ -116,7 +120,7 @@ class ProofReader:
         self._brokers = brokers
         self._scanned_at: FilterHistory | None = None
         self._shared = NO_IDS
-        self._published_as: Callable[[int], int] = int
+        self._published_as: Callable[[int], int] = lambda number: number
 
     def __call__(self, table: OutboxTable) -> tuple[Cursor, DeletionProof] | None:
         """Return the slowest cursor with its proof; None while no row may be deleted.
@@ -139,11 +143,11 @@ class ProofReader:
         discarded = defaultdict(set)
         for persistence_id, number in progress.discarded:
             discarded[persistence_id].add(number)
-        counts = self._config.journals[self._name].is_outbox_from_log
+        is_outbox_from_log = self._config.journals[self._name].is_outbox_from_log
         passed = range(last_number(cursor.origin), last_number(cursor.position) + 1)
         return cursor, DeletionProof(
             [first, *filter(None, others)],
-            passed if counts else None,
+            passed if is_outbox_from_log else None,
             {parked_range.persistence_id for parked_range in progress.parked},
             discarded,
             self._shared,

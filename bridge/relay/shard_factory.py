@@ -331,7 +331,7 @@ class KafkaShardFactory:
         if self._heads is not None and clients.heads is not None:
             heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
         facts = self._brokers.topics.facts
-        # No cursor may pass an event whose receipt is not stored yet (decision 142).
+        # The cursor waits for the receipts that this shard writes (decision 142).
         before_commit = None if receipts is None else receipts.await_stored
         recovery = TransactionRecovery(
             publisher, cursors, tails, facts, scope, runtime, before_commit

@@ -12,7 +12,7 @@ from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.ops.context import JournalContext
-from bridge.relay.process.clean_up.schedule import DELETED_ROWS
+from bridge.relay.process.clean_up.schedule import BATCH_ROWS
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import cleaner_of, left_by_clean_up, table_of
 from tests.integration.outbox_stage import OutboxStage
@@ -169,14 +169,14 @@ def test_deleting_receipts_passes_those_that_are_being_written(stage):
     """A scan of all receipts would meet the locked one, and cost more the more rows are kept."""
     stage.create_outbox()
     before = _install(stage)
-    keys = [f"{number:032X}" for number in range(6 * DELETED_ROWS)]
+    keys = [f"{number:032X}" for number in range(6 * BATCH_ROWS)]
     with table_of(stage) as table, closing(stage.engine.connect()) as writing:
         table.add_receipts(list(enumerate(keys, start=1)))
         last = stage.sql(f"SELECT * FROM {before} ORDER BY persistence_id DESC LIMIT 1")[0]
         condition = " AND ".join(f"{column} = :{column}" for column in last._fields)
         writing.execute(text(f"DELETE FROM {before} WHERE {condition}"), last._asdict())
-        table.delete_receipts(keys[:DELETED_ROWS])
-    assert len(stage.sql(f"SELECT 1 FROM {before}")) == 5 * DELETED_ROWS
+        table.delete_receipts(keys[:BATCH_ROWS])
+    assert len(stage.sql(f"SELECT 1 FROM {before}")) == 5 * BATCH_ROWS
 
 
 def _assert_no_trouble(relay):

@@ -1,8 +1,10 @@
-"""The port for purging what a database keeps until it is published: outbox rows, or WAL.
+"""The port for purging what a database keeps until it is published: copies, or WAL.
 
-Several apps may read one outbox. Each keeps a purge checkpoint in `bridge_state` that says which
-rows it no longer needs, and a row is deleted when no app needs it. Any relay may purge, however
-stale it is: a checkpoint never becomes false, and the deleting transaction reads all of them.
+It is named after the copy table, `bridge_outbox`. The application's table has `OutboxTable`.
+
+Several apps may read one copy table. Each keeps a purge checkpoint in `bridge_state` that says
+which rows it no longer needs, and a row is deleted when no app needs it. Any relay may purge,
+however stale it is: a checkpoint never becomes false, and the deleting transaction reads them all.
 """
 
 import json

@@ -1,4 +1,8 @@
-"""Purges the outbox on its own thread and connections, so that publishing never waits for it.
+"""Releases what bridge keeps in the database until it is published: copies, or retained WAL.
+
+With the trigger it purges the copy table, and with `wal` it advances the slot. The application's
+outbox table is left to `clean_up`. It has its own thread and connections, so that publishing never
+waits for it.
 
 The owner of shard 0 purges, to avoid duplicate work. Correctness does not depend on that: two
 purgers at once, or a frozen one that has been replaced, delete only rows that all readers have

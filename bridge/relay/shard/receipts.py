@@ -4,9 +4,10 @@ A receipt says that the relay has read a row from the log, and under which seque
 it, the clean-up could delete a row that never reached the log, such as one that was loaded with
 logging off (decision 142).
 
-No cursor passes an event before its receipt is stored. If that fails, or the relay is killed, the
-event is read again. So no published row stays in the table for lack of a receipt. The write starts
-when a page is read, and the transaction waits for it only just before its commit.
+Shard 0's cursor passes no event before its receipt is stored. If that fails, or the relay is
+killed, the event is read again. The write starts when a page is read, and the transaction waits for
+it only just before its commit. Only a role that may not write receipts publishes without them: it
+logs a warning, and its rows stay in the table.
 """
 
 from collections.abc import Callable, Sequence
@@ -30,7 +31,8 @@ from bridge.relay.shard.runtime import Inbox, Runtime, Task
 __all__ = ["ReceiptRecorder", "ReceiptsDelayedError"]
 
 WAIT_S = 10.0
-"""How long a transaction stays open for its receipts."""
+"""How long a transaction waits for the receipts of one page. It must stay below
+`TRANSACTION_TIMEOUT_MS`, after which the broker aborts the transaction."""
 
 _IDLE_MS = 60_000.0
 _CLOSE_WAIT_MS = 1_000.0
@@ -82,7 +84,7 @@ class ReceiptRecorder(ForwardingReader):
             stored, _ = self._first_numbers.popitem()
             stored.cancel()  # its events are read again
         # The first delay may be a dead connection. A second one is a lock, and each further
-        # attempt would leave one more connection waiting for it.
+        # attempt would leave one more connection waiting for it. So this blocks until it is free.
         wait(self._delayed[1:])
         attached = self._reader.attach(cursor)
         self._restart_thread()

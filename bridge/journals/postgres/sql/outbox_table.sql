@@ -1,6 +1,7 @@
 -- Statements on the application's outbox table {journal}. {before}, {outbox} and {purged} are bridge's.
 -- Most other placeholders are the layout's expressions on the row `raw`. {event_key} is the row's
 -- digest, and {key} the same in hex. {number} is `copied_number` with a trigger, else `backfill_number`.
+-- The column names of {before} do not fit receipts: journals/shared/outbox_table.py has their format.
 
 -- name: delete
 -- The only statement that deletes the application's rows. It takes the locations from a listing.

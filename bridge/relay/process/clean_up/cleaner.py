@@ -2,7 +2,7 @@
 
 A round has three steps (decisions 141 and 142):
 
-1. List some old rows, and then note the journal's head.
+1. List some old rows, and then note the *head*: the current end of the log or the copy table.
 2. Wait until every cursor has passed that head.
 3. Delete the listed rows for which there is proof that they were published.
 
@@ -140,7 +140,7 @@ class TableCleaner(PurgerThread):
         table = self._statements.table
         self._statements.split_due_bundles()
         began_ms = self._schedule.now_ms()
-        listing = self._decisions.sort(table.old_rows(self._decisions.listing_limit))
+        listing = self._decisions.classify(table.old_rows(self._decisions.listing_limit))
         listed_at_ms = self._schedule.listed(began_ms)
         if listing.is_empty and not self._schedule.are_orphans_due():
             return self._end_round(listing, has_deleted=False)

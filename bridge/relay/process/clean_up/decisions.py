@@ -58,7 +58,7 @@ class RowDecisions:
         self.listing_limit = LISTED_ROWS
         self._keeps_tombstones = True
 
-    def sort(self, old_rows: Iterable[OldRow]) -> Listing:
+    def classify(self, old_rows: Iterable[OldRow]) -> Listing:
         """Sort up to `listing_limit` old rows into those that may go, and those that stay."""
         listing, count = Listing(), 0
         for row in old_rows:

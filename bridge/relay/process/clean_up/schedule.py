@@ -11,8 +11,8 @@ from bridge.relay.shard.runtime import Runtime
 
 __all__ = ["PERIOD_MS", "CleanUpSchedule"]
 
-DELETED_ROWS = 500
-"""Rows of one transaction, which then takes some milliseconds."""
+BATCH_ROWS = 500
+"""Rows that one transaction deletes or looks up, so that it takes some milliseconds."""
 
 PERIOD_MS = 5_000.0
 """The least pause before the next listing, unless the last was full."""
@@ -107,12 +107,12 @@ class CleanUpSchedule:
 
     def batches(self, items: Sequence[T]) -> Iterator[Sequence[T]]:
         """Yield the items of each transaction, and leave a fifth of the time to others."""
-        for first in range(0, len(items), DELETED_ROWS):
+        for first in range(0, len(items), BATCH_ROWS):
             self.give_way()
             if self.is_stopping():
                 return
             began_ms = self.now_ms()
-            yield items[first : first + DELETED_ROWS]
+            yield items[first : first + BATCH_ROWS]
             self._runtime.pause((self.now_ms() - began_ms) / 4)
 
     def pause_after_split(self) -> None:

@@ -1,8 +1,8 @@
 """Runs the clean-up's statements in small transactions, at the pace of its schedule.
 
-A *receipt* records the sequence number under which the relay has read a row. The relay appends
-receipts in *bundles*, which is cheap. Once their rows are old enough, the clean-up splits them into
-single receipts, which can be joined with the rows.
+A *receipt* records the sequence number under which the relay has read a row. Unless their rows
+are due soon, the relay appends receipts in *bundles*, which is cheap. Once the rows are old enough,
+the clean-up splits the bundles into single receipts, which can be joined with the rows.
 """
 
 from collections import Counter

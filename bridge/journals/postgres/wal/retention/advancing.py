@@ -74,8 +74,8 @@ _FREE_SENDERS = (
 class WalRetention(LazyConnection[Connection[TupleRow]]):
     """An `Outbox` that advances the journal's slot after the committed cursors.
 
-    A parked event is read from the journal's table, so it retains no WAL. The role needs
-    REPLICATION.
+    It deletes no row. A parked event is read from the journal's table or from the dead-letter
+    topic, so it retains no WAL. The role needs REPLICATION.
 
     Args:
         kept: bytes of WAL before the cursors that are retained.
@@ -121,7 +121,10 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
             return self._wait.check(conn, slot_name(conn, self._table))
 
     def checkpoint(self) -> PurgeCheckpoint | None:
-        """Return a dummy: the slot itself is the checkpoint, and each advance is checked."""
+        """Return None if the slot is at the end of the WAL, so that the round is skipped.
+
+        Otherwise return a dummy: the slot itself is the checkpoint, and each advance is checked.
+        """
         database, now = self._query_slot()
         if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
@@ -141,6 +144,7 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
                 self._published_at.popleft()
 
     def purge(self) -> bool:
+        """Advance the slot. Return False, because one call leaves no work to a next one."""
         database, now = self._query_slot()
         # A margin stays before the cursors, bounded both in bytes and in time.
         lsn = max(self._published - self._kept, self._published_before(self._kept_s))

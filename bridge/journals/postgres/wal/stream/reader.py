@@ -81,7 +81,7 @@ class WalReader:
         self._keys_only = keys_only
         self._stream: WalStream | None = None
         self._end = (0, 0)  # the fields of a `WalPosition`, which is slow to create
-        self._commit = self._number = self._committed_ms = 0
+        self._commit = self._row_in_transaction = self._committed_ms = 0
         self._buffer: list[WalRow] = []
         self._stopped = Event()
 
@@ -109,9 +109,9 @@ class WalReader:
             message = self._next(self._stream)
             match message:
                 case Insert() if is_transactional(message):
-                    sort_key = self._commit, self._number + 1
+                    sort_key = self._commit, self._row_in_transaction + 1
                     if position.took(sort_key):
-                        self._number += 1
+                        self._row_in_transaction += 1
                         if row := self._decoder.decode(sort_key, message, keys_only=keys_only):
                             passed.append(row)
                         if len(passed) == PASSED_ROWS or not keys_only:
@@ -180,7 +180,7 @@ class WalReader:
             self._stream.close()
         self._stream = None
         self._buffer.clear()
-        self._commit = self._number = 0
+        self._commit = self._row_in_transaction = 0
 
     def _collect(self, stream: WalStream, until: int) -> None:
         """Buffer rows until a page is full, `until` is reached, or the time is up."""
@@ -228,7 +228,11 @@ class WalReader:
 
     def _take(self, stream: WalStream, message: Message) -> None:
         if type(message) is Begin:
-            self._commit, self._number, self._committed_ms = message.lsn, 0, message.time_ms
+            self._commit, self._row_in_transaction, self._committed_ms = (
+                message.lsn,
+                0,
+                message.time_ms,
+            )
         elif type(message) is Commit:
             self._reach((message.lsn, 0))
         elif type(message) is Keepalive:
@@ -240,8 +244,8 @@ class WalReader:
     def _add(self, row: Insert) -> WalRow | None:
         """Count the next row of the transaction, and buffer it if it is the journal's."""
         counts = row.relation != MESSAGES or is_transactional(row)
-        self._number += counts
-        sort_key = self._commit, self._number
+        self._row_in_transaction += counts
+        sort_key = self._commit, self._row_in_transaction
         logged = self._decoder.decode(sort_key, row, keys_only=self._keys_only)
         if logged is not None:
             logged.committed_ms = self._committed_ms
