@@ -7,12 +7,15 @@ these from an UPDATE that renumbers published rows, so the row is reported, and 
 
 import zlib
 from collections.abc import Mapping, Sequence
-from io import SEEK_CUR
 
 from bridge.journals.mysql.binlog.events.compression import InflatedBody
 from bridge.journals.mysql.binlog.events.table_map import logged_columns
 from bridge.journals.mysql.binlog.events.values import Value, ValueReader, skipper, value_reader
-from bridge.journals.mysql.binlog.events.wire import BinlogEvent, Body, packed_integer
+from bridge.journals.mysql.binlog.events.wire import (
+    BinlogEvent,
+    Body,
+    skip_to_bitmaps,
+)
 
 __all__ = ["UPDATE_ROWS", "ReplacedRows"]
 
@@ -64,12 +67,7 @@ class ReplacedRows:
     def _read_header(self, event: BinlogEvent, description: bytes) -> tuple[_Image, _Image]:
         """Skip to the first row, and return the columns of its two images."""
         body = event.body
-        if event.kind in _WITH_EXTRA_DATA:
-            body.seek(event.post_header - 8, SEEK_CUR)
-            body.seek(int.from_bytes(body.read(2), "little") - 2, SEEK_CUR)
-        else:
-            body.seek(event.post_header - 6, SEEK_CUR)
-        bitmap_bytes = (packed_integer(body) + 7) // 8
+        bitmap_bytes = skip_to_bitmaps(event, has_extra_data=event.kind in _WITH_EXTRA_DATA)
         before, after = body.read(bitmap_bytes), body.read(bitmap_bytes)
         if self._described != (description, before, after):
             self._images = self._image(description, before), self._image(description, after)

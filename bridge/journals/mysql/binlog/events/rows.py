@@ -9,7 +9,7 @@ import zlib
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import partial
-from io import SEEK_CUR, BytesIO
+from io import BytesIO
 from typing import Any, NamedTuple
 from weakref import WeakMethod
 
@@ -25,7 +25,12 @@ from bridge.journals.mysql.binlog.events.values import (
     skipper,
     value_reader,
 )
-from bridge.journals.mysql.binlog.events.wire import WHOLE_BYTES, BinlogEvent, Body, packed_integer
+from bridge.journals.mysql.binlog.events.wire import (
+    WHOLE_BYTES,
+    BinlogEvent,
+    Body,
+    skip_to_bitmaps,
+)
 from bridge.journals.shared.rows.mapper import usable_id
 from bridge.journals.shared.rows.page_builder import Content
 from bridge.journals.shared.rows.raw import RawFields, RawRow
@@ -179,13 +184,8 @@ class RowDecoder:
 
     def _read_header(self, event: BinlogEvent, description: bytes) -> None:
         """Skip to the first row, and prepare for its columns."""
-        body = event.body
-        if event.kind in _WRITE_ROWS_V2:
-            body.seek(event.post_header - 8, SEEK_CUR)
-            body.seek(int.from_bytes(body.read(2), "little") - 2, SEEK_CUR)
-        else:
-            body.seek(event.post_header - 6, SEEK_CUR)
-        present = body.read((packed_integer(body) + 7) // 8)
+        bitmap_bytes = skip_to_bitmaps(event, has_extra_data=event.kind in _WRITE_ROWS_V2)
+        present = event.body.read(bitmap_bytes)
         if self._described != (description, present):
             columns = logged_columns(description, self._charsets, is_mariadb=self._is_mariadb)
             self._rename(columns)

@@ -6,7 +6,7 @@ PyMySQL would assemble each event in memory, even a 1 GB row of another table.
 import struct
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
-from io import BytesIO
+from io import SEEK_CUR, BytesIO
 from typing import BinaryIO, Protocol
 
 from pymysql.err import OperationalError, raise_mysql_exception
@@ -14,7 +14,7 @@ from pymysql.err import OperationalError, raise_mysql_exception
 from bridge.journals.mysql.binlog.events.compression import unzstd
 from bridge.journals.mysql.binlog.events.forward_body import ForwardBody
 
-__all__ = ["BinlogEvent", "BinlogEventReader", "Body", "packed_integer"]
+__all__ = ["BinlogEvent", "BinlogEventReader", "Body", "packed_integer", "skip_to_bitmaps"]
 
 WHOLE_BYTES = 1_048_576
 """An event up to this size is read at once."""
@@ -70,6 +70,17 @@ def packed_integer(body: Body) -> int:
     first = body.read(1)[0]
     size = _PACKED_SIZES.get(first)
     return first if size is None else int.from_bytes(body.read(size), "little")
+
+
+def skip_to_bitmaps(event: BinlogEvent, *, has_extra_data: bool) -> int:
+    """Skip a row event's header after its table id; return the size of a bitmap of its columns."""
+    body = event.body
+    if has_extra_data:
+        body.seek(event.post_header - 8, SEEK_CUR)
+        body.seek(int.from_bytes(body.read(2), "little") - 2, SEEK_CUR)
+    else:
+        body.seek(event.post_header - 6, SEEK_CUR)
+    return (packed_integer(body) + 7) // 8
 
 
 class BinlogEventReader:
