@@ -195,6 +195,7 @@ def test_topics_that_can_lose_records_are_named_and_the_hints_fix_them(sqlite_st
 def test_a_limit_on_the_only_copies_is_named(sqlite_stage, monkeypatch):
     stage = sqlite_stage
     monkeypatch.setattr(Journal, "is_outbox_from_log", True)
+    monkeypatch.setattr("bridge.config.journal._layout_problems", lambda *_: ())  # it has no log
     limits = {"retention.ms": str(_WEEK_MS), "retention.bytes": str(10**9)}
     Administrator(stage.servers).create_topic(f"{stage.app}--orders--dlq", limits)
     named = sorted(one["what"] for one in _warnings(stage))

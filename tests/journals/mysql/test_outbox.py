@@ -7,7 +7,7 @@ from contextlib import closing, nullcontext
 import pymysql
 import pytest
 
-from bridge.journals.mysql.db import session
+from bridge.drivers import session_settings
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import NAME, Reading, keys
@@ -74,8 +74,7 @@ class TestMysqlOutbox(OutboxContract):
 def test_a_purge_blocks_no_writer_and_skips_uncommitted_rows(
     subject: OutboxDatabase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    patient = (*session._SETTINGS, "SET SESSION innodb_lock_wait_timeout = 120")
-    monkeypatch.setattr(session, "_SETTINGS", patient)
+    monkeypatch.setitem(session_settings._MYSQL, "innodb_lock_wait_timeout", "120")
     late = subject.begin()
     late.append("late", 1)
     subject.commit(*(("a", nr) for nr in range(1, 9)))
