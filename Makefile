@@ -39,15 +39,15 @@ servers: java
 	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || set -- "$$@" mariadb-server; \
 	command -v curl >/dev/null || set -- "$$@" curl; \
 	[ $$# = 0 ] || { $(INSTALL); }
+	@command -v pg_repack >/dev/null \
+	  || { set -- "postgresql-$$(ls /usr/lib/postgresql 2>/dev/null | sort -n | tail -1)-repack"; $(INSTALL); }
 
-# What the other tiers add: PgBouncer, Percona's toolkit, Chromium and pg_repack.
+# What the other tiers add: PgBouncer, Percona's toolkit and Chromium.
 packages: servers
 	@PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || set -- pgbouncer; \
 	command -v pt-table-checksum >/dev/null || set -- "$$@" percona-toolkit; \
 	command -v chromium >/dev/null || set -- "$$@" chromium; \
 	[ $$# = 0 ] || { $(INSTALL); }
-	@command -v pg_repack >/dev/null \
-	  || { set -- "postgresql-$$(ls /usr/lib/postgresql 2>/dev/null | sort -n | tail -1)-repack"; $(INSTALL); }
 
 $(VENV)/.made: | python
 	@[ -n "$(PYTHON)" ] || { echo 'Python 3.11 or newer with venv is needed' >&2; exit 1; }
