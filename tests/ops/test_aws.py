@@ -33,7 +33,9 @@ def _events_are_published_once_however_late(bare_shop: Shop, journal: UnorderedS
     assert bare_shop.status()["lag"]["rows"] == 2
     bare_shop.relay()
     assert bare_shop.differences() == {}
-    assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 3
+    assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 0
+    bare_shop.relay()
+    assert bare_shop.differences() == {}
 
 
 @pytest.mark.parametrize("layout", ["bridge", pytest.param("actor-ts", marks=pytest.mark.slow)])

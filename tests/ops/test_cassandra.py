@@ -45,7 +45,9 @@ def test_events_are_published_once_however_late_they_appear(
     assert bare_shop.status()["lag"]["rows"] == 2
     bare_shop.relay()
     assert bare_shop.differences() == {}
-    assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 3
+    assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 0
+    bare_shop.relay()
+    assert bare_shop.differences() == {}
     assert bare_shop.bridge("verify", "--sample", "99%").code == 0
     journal.run("TRUNCATE {}.bridge_state")
     assert "witness" in bare_shop.status(code=6)["problems"][0]

@@ -37,6 +37,8 @@ def test_events_are_published_once_however_late_they_appear(
     assert (found["lag"]["rows"], found["ordering"]) == (0, "change_stream" if fed else ordering)
     assert (sum(found_by.values()), found_by["feed"]) == (11, fed)
     assert "found by    index 9, " in bare_shop.bridge("status").out
-    assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 3
+    assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 0
+    bare_shop.relay()
+    assert bare_shop.differences() == {}
     journal.database["bridge_state"].delete_many({})
     assert "witness" in bare_shop.status(code=6)["problems"][0]
