@@ -126,6 +126,6 @@ def test_the_values_in_the_manual_render(tmp_path):
     for block in code_blocks(page.read_text(), "yaml"):
         values |= YAML(typ="safe").load(block)
     release = Release(None, values)
-    assert len(release.pods()) == 4
+    assert len(release.pods()) == 5
     for pod in release.pods():
         assert release.config_in(pod, tmp_path).app == "shop"
