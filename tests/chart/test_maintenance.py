@@ -106,11 +106,13 @@ def test_only_the_pods_of_a_journal_get_its_secrets(tmp_path):
                     journal.read_url()
 
 
-def test_a_job_that_is_kept_in_git_runs_once_for_each_id():
+def test_a_job_that_is_kept_in_git_runs_once_for_each_id(tmp_path):
     def rendered(job_id, *flags):
         values = {"maintenance": {"args": "cursors reanchor --yes", "id": job_id}}
         return Release("strimzi", values, flags=[*ONLY_THE_JOB, *flags]).one("Job")
 
+    _, config = job("strimzi", tmp_path, args="status", id="status-1")
+    assert config.app == "shop"
     first = rendered("reanchor-1")
     assert first["metadata"]["name"] == "shop-journal-bridge-maintenance-reanchor-1"
     assert "ttlSecondsAfterFinished" not in first["spec"]

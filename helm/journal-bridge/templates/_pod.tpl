@@ -6,6 +6,7 @@ The templates here take a workload, a dict of:
   journal    the journal to whose database it connects (optional)
   values     sections of the values that override the shared pod settings; later ones win
   args       arguments of journal-bridge
+  configName its own ConfigMap, if that is not named after the component (optional)
 */}}
 
 {{- define "journal-bridge.selector" -}}
@@ -148,7 +149,7 @@ The templates here take a workload, a dict of:
 {{- $serves := has .component (list "relay" "projection") }}
 {{- $isInit := eq .component "init" }}
 {{- $hasOwnConfig := has .component (list "init" "maintenance") }}
-{{- $configName := ternary (include "journal-bridge.objectName" (list $root .component)) (include "journal-bridge.fullname" $root) $hasOwnConfig }}
+{{- $configName := ternary (.configName | default (include "journal-bridge.objectName" (list $root .component))) (include "journal-bridge.fullname" $root) $hasOwnConfig }}
 {{- $secrets := $settings.secretMounts | default list | uniq }}
 {{- $mountsKafkaUser := and $root.Values.kafkaUser.enabled (not $isInit) }}
 {{- $mountsSchemas := and $root.Values.schemas (has .component (list "relay" "test" "maintenance")) }}

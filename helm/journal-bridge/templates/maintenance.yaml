@@ -39,6 +39,7 @@
 {{- $workload := dict "root" . "component" "maintenance" "journal" $journal "values" (append $inherited $job)
   "selector" dict "args" (toStrings $args) }}
 {{- $name := include "journal-bridge.objectName" (list . (join "-" (compact (list "maintenance" (toString ($job.id | default "")))))) }}
+{{- $_ := set $workload "configName" $name }}
 {{- $metadata := include "journal-bridge.metadata" (list . $name (include "journal-bridge.selector" $workload | fromYaml)) }}
 # Its own copy of the configuration and the schemas, which may be newer than the release's.
 apiVersion: v1
