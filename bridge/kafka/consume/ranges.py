@@ -75,7 +75,11 @@ class RangeReader:
         stop_at_eof: finish a partition at its first EOF, without waiting for open transactions.
         bulk: for long ranges: bound the memory, take many records per call, and stop fetching
             finished partitions. It adds up to `POLL_S` to a read.
+        skip_unreadable: leave out a partition that fails or stays silent, and read the others.
         properties: further properties of the consumer.
+
+    Attributes:
+        skipped: the partitions that `skip_unreadable` has left unfinished.
     """
 
     def __init__(
@@ -86,12 +90,15 @@ class RangeReader:
         committed_only: bool = True,
         stop_at_eof: bool = False,
         bulk: bool = False,
+        skip_unreadable: bool = False,
         properties: Mapping[str, Any] | None = None,
     ) -> None:
         self._settings = settings
         self._limit = limit
         self._stop_at_eof = stop_at_eof
         self._bulk = bulk
+        self._skip_unreadable = skip_unreadable
+        self.skipped: set[PartitionId] = set()
         own = {**(_BULK_MEMORY if bulk else {}), **(properties or {})}
         own["throttle_cb"] = self._throttling = Throttling()
         if not committed_only:
@@ -129,13 +136,14 @@ class RangeReader:
             found, unfinished = [], len(unread)
             for message in self._poll():
                 error = message.error()
+                tp = cast("PartitionId", (message.topic(), message.partition()))
                 if error is not None and error.code() != KafkaError._PARTITION_EOF:
-                    if error.code() not in _TRANSIENT:
-                        raise KafkaException(error)
-                    transient = error
+                    if error.code() in _TRANSIENT:
+                        transient = error
+                    else:
+                        self._skip_or_raise_failed(tp, error, unread)
                     continue
                 transient = None
-                tp = cast("PartitionId", (message.topic(), message.partition()))
                 if (end := unread.get(tp)) is None:
                     continue
                 offset, at_eof = cast("int", message.offset()), error is not None
@@ -154,8 +162,29 @@ class RangeReader:
             elif self._limit is not None and wait.is_over():
                 if transient is not None:  # an outage must not look like an open transaction
                     raise KafkaException(transient)
-                tp, end = next(iter(unread.items()))
-                raise self._limit.error(tp, reached[tp], end)
+                self._skip_or_raise_silent(self._limit, unread, reached)
+
+    def _skip_or_raise_silent(
+        self,
+        limit: SilenceLimit,
+        unread: dict[PartitionId, int],
+        reached: Mapping[PartitionId, int],
+    ) -> None:
+        """Handle the partitions that are unfinished when the limit has passed."""
+        if not self._skip_unreadable:
+            tp, end = next(iter(unread.items()))
+            raise limit.error(tp, reached[tp], end)
+        self.skipped.update(unread)
+        unread.clear()
+
+    def _skip_or_raise_failed(
+        self, tp: PartitionId, error: KafkaError, unread: dict[PartitionId, int]
+    ) -> None:
+        """Handle a permanent error. One that names no topic concerns the whole client."""
+        if not self._skip_unreadable or not tp[0]:
+            raise KafkaException(error)
+        if unread.pop(tp, None) is not None:
+            self.skipped.add(tp)
 
     def _poll(self) -> Sequence[Message]:
         if self._bulk:

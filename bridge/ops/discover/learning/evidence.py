@@ -223,13 +223,18 @@ class TopicSearch:
             try:
                 readable = self._allowed(batch)
                 records = self._topics.last_records(readable, self._deadline, few=True)
-            except BridgeError as error:  # one offline partition must not hide all other topics
+            except BridgeError as error:  # a later batch may be on other brokers
                 self._gaps.append(f"The search skipped some topics: {error.what}")
                 continue
             self._refresh()
             found += [topic for topic in records if self._index.pairs(records[topic])]
-            self._searched += records if self._deadline.expired else readable
-        if left := len(set(names) - {*self._searched, *self._denied}):
+            searched = records if self._deadline.expired else readable
+            self._searched += [topic for topic in searched if topic not in self._topics.unreadable]
+        if self._topics.unreadable:
+            self._gaps.append(
+                f"The search could not read {listed(sorted(self._topics.unreadable))}."
+            )
+        if left := len(set(names) - {*self._searched, *self._denied, *self._topics.unreadable}):
             self._gaps.append(f"{left} topics were not searched.")
         self._read(found)
 

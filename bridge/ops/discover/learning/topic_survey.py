@@ -39,6 +39,7 @@ class TopicSurvey:
 
     Attributes:
         partitions: the partition count of each topic, except internal ones.
+        unreadable: the topics of which a read of `few` records has left out a partition.
     """
 
     def __init__(self, settings: KafkaSettings) -> None:
@@ -51,6 +52,7 @@ class TopicSurvey:
             for name, topic in sorted(cluster.topics.items())
             if topic.partitions and not name.startswith("__") and "--" not in name
         }
+        self.unreadable: set[str] = set()
 
     def readable(self, names: Sequence[str]) -> list[str]:
         """Return the topics that the ACLs allow reading, because one denial ends a whole read."""
@@ -75,7 +77,8 @@ class TopicSurvey:
         """Return the last records of other producers by topic, as far as the deadline allows.
 
         Args:
-            few: read only enough to see what kind of records each partition holds.
+            few: read only enough to see what kind of records each partition holds. This searches
+                other teams' topics, so one that is deleted or offline must not hide the rest.
         """
         tails: dict[PartitionId, tuple[int, int]] = {}
         for at, (start, end) in self._offset_ranges(names).items():
@@ -83,7 +86,7 @@ class TopicSurvey:
             tails[at] = max(start, end - max(share, _MIN_OFFSETS)), end
         found: dict[str, list[LogRecord]] = defaultdict(list)
         kept_bytes = 0
-        for record in self._records(tails):
+        for record in self._records(tails, skip_unreadable=few):
             if record.value is not None and not any(map(record.headers.get, _OWN_HEADERS)):
                 found[record.topic].append(record)
                 kept_bytes += len(record.value)
@@ -100,15 +103,18 @@ class TopicSurvey:
             )
         return {at: (start.offset, end.offset) for at, (start, end) in found.items()}
 
-    def _records(self, tails: OffsetRanges) -> Iterator[LogRecord]:
+    def _records(self, tails: OffsetRanges, *, skip_unreadable: bool) -> Iterator[LogRecord]:
         if all(start == end for start, end in tails.values()):
             return
         limit = SilenceLimit(_SILENCE_LIMIT_S, _silent)
         with (
             kafka_errors("reading the last records of the topics"),
-            RangeReader(self._settings, limit, stop_at_eof=True, bulk=True) as reader,
+            RangeReader(
+                self._settings, limit, stop_at_eof=True, bulk=True, skip_unreadable=skip_unreadable
+            ) as reader,
         ):
             yield from reader.records(tails)
+        self.unreadable.update(topic for topic, _ in reader.skipped)
 
 
 def _silent(at: PartitionId, _reached: int, _end: int) -> UnavailableError:

@@ -60,6 +60,7 @@ class _Topics:
         for record in records:
             self._records[record.topic].append(record)
         self.partitions = dict.fromkeys(sorted(self._records), PARTITIONS)
+        self.unreadable = set()
 
     def readable(self, names):
         return list(names)

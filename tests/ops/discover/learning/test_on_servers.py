@@ -6,12 +6,15 @@ import socket
 import uuid
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from bridge.ops.discover.learning.topic_survey import TopicSurvey
+from bridge.ops.discover.run import discover_config
 from tests.hostile.consumer import TopicReader
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
+from tests.waiting import wait_until
 
 _TABLE = (
     "CREATE TABLE outbox (id {serial} PRIMARY KEY, order_id varchar(40) NOT NULL, "
@@ -135,6 +138,38 @@ def test_a_rare_event_type_beyond_the_newest_rows_keeps_its_topic(
     stage.sql(f"INSERT INTO outbox (order_id, event_type, payload) VALUES {', '.join(rows)}")
     stage.poll()
     assert f"map: {{Paid: {stage.topic}, Refunded: {refunds}}}" in discover(stage).out
+
+
+@pytest.mark.parametrize("fault", ["deleted", "trimmed"])
+def test_a_topic_that_changes_during_the_search_hides_no_other(
+    database_url, tmp_path, kafka, app, monkeypatch, fault
+):
+    stage = EnvelopeOutbox(tmp_path, database_url, kafka.bootstrap_servers, app)
+    stage.add(range(30))
+    stage.poll()
+    other = f"{app}-another-team"
+    stage.admin.create_topics([NewTopic(other, 1)])[other].result(30)
+    producer = Producer({"bootstrap.servers": stage.servers})
+    producer.produce(other, "{}")
+    assert producer.flush(30) == 0
+    list_offsets = TopicSurvey._offset_ranges
+
+    def list_offsets_before_the_fault(survey, names):
+        ranges = list_offsets(survey, names)
+        if other in names and fault == "deleted":
+            stage.admin.delete_topics([other])[other].result(30)
+            wait_until(lambda: other not in stage.admin.list_topics(timeout=30).topics, 30, "gone")
+        elif other in names:
+            [trimming] = stage.admin.delete_records([TopicPartition(other, 0, 1)]).values()
+            trimming.result(30)
+        return ranges
+
+    monkeypatch.setattr(TopicSurvey, "_offset_ranges", list_offsets_before_the_fault)
+    monkeypatch.setattr(TopicSurvey, "readable", lambda _, names: [n for n in names if app in n])
+    found = discover_config(stage.url, stage.servers, app=app, table=None, helm=False, environ={})
+    notes = "\n".join(found.notes)
+    assert f"30 of 30 records of `{stage.topic}` reproduced" in notes
+    assert f"The search could not read {other}." in notes
 
 
 class _DeletingOutbox(PolledOutbox):
