@@ -94,6 +94,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "ordering_changed": "The journal is now read by this ordering.",
     "change_stream_lost": "The change stream cannot be resumed.",
     "deleted_unpublished": "The application has deleted events before they were published.",
+    "deletions_undated": "Events were deleted unread; no note shows whether before bridge init.",
     "events_given_up": "Missing sequence numbers have expired; later events are published.",
     "events_found_late": "Events were found by a fallback scan and not by the usual one.",
     "clock_ahead": "A writer's clock is ahead of the store's.",

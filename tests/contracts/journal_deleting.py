@@ -83,11 +83,23 @@ class RecordedDeletionsContract(DeletedBeforeInitContract):
 
     Attributes:
         has_feed: the store keeps deleted events in a feed.
-        is_initialised: False if `bridge init` has not run, so that the first sweep takes its place.
     """
 
     has_feed = False
-    is_initialised = True
+
+    def test_events_from_before_init_that_are_deleted_after_it_are_reported(self, subject):
+        subject.commit(*_history("kept", 1, 5), *_history("wiped", 1, 4))
+        subject.compact("kept", 2)
+        subject.init_again()
+        subject.compact("kept", 4)
+        subject.compact("wiped", 4)
+        lost = [("kept", 3, 4), ("wiped", 1, 4)]
+        unpublished = subject.health().unpublished_deletions(has_heads=False, has_baseline=False)
+        assert sorted(unpublished) == lost
+        relay = _Relay(subject)
+        relay.catch_up()
+        assert relay.published == [("kept", 5)]
+        assert sorted(relay.reported) == [event for run in lost for event in _history(*run)]
 
     def test_deleted_events_are_published_from_the_feed_or_reported_once(self, subject):
         _compact_before_init(subject)
@@ -126,8 +138,6 @@ class RecordedDeletionsContract(DeletedBeforeInitContract):
             last[pid] = 3
         subject.init_again()
         relay = _Relay(subject)
-        if not self.is_initialised:
-            relay.catch_up()
         for pid in "ad":  # before the relay has read anything
             written += write_and_compact(pid)
         for _ in range(12):

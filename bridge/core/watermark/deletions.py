@@ -49,7 +49,7 @@ NO_DELETIONS = KnownDeletions({}, 0, math.inf)
 def deleted_before_start(deletion: Deletion, head: PublishedHead, *, has_baseline: bool) -> int:
     """Return the sequence number up to which an entity's deleted events are no loss.
 
-    If `bridge init` has noted nothing, as on DynamoDB, the relay's first sweep takes its place.
+    If `bridge init` has noted nothing, as in 1.0.0, the relay's first sweep takes its place.
     """
     if has_baseline or head.last:
         return 0
@@ -62,12 +62,15 @@ class DeletedEvents:
     Attributes:
         heads: the new head of each entity.
         lost: the events among them that count as lost.
+        undated: the entities whose deleted events were passed as no loss, although `bridge init`
+            has left no note that shows when they were deleted.
     """
 
     def __init__(self, pending_holes: PendingHoles) -> None:
         self._pending_holes = pending_holes
         self.heads: dict[str, PublishedHead] = {}
         self.lost: list[EventRange] = []
+        self.undated: list[str] = []
 
     def drain(self) -> tuple[Mapping[str, PublishedHead], Sequence[EventRange]]:
         """Return `heads` and `lost`, and start again with none."""
@@ -134,5 +137,7 @@ class DeletedEvents:
         excused_to = deleted_before_start(deletion, head, has_baseline=scan_time.has_baseline)
         if deleted_to > excused_to:
             self.lost.append(EventRange(persistence_id, max(first, excused_to + 1), deleted_to))
+        if excused_to and deletion.at_init is None:
+            self.undated.append(persistence_id)
         self.heads[persistence_id] = head.deleted_to(deleted_to)
         return self.heads[persistence_id]

@@ -65,6 +65,7 @@ class WatermarkPlanner:
     Attributes:
         full: entities that are blocked because they have too many holes; the caller clears it.
         lost: the deleted events that the returned pages count as lost; the caller clears it.
+        undated: see `DeletedEvents`; the caller clears it.
     """
 
     def __init__(
@@ -86,6 +87,7 @@ class WatermarkPlanner:
         )
         self.full = self._collector.full
         self.lost: list[EventRange] = []
+        self.undated = self._collector.deleted.undated
         self._recheck_duty = DutyCycle(settings.sweep_share)
         self._turns = list(FoundBy)
         self._checkpoint_at_ms = float("-inf")

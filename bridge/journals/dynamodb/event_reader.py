@@ -1,6 +1,5 @@
 """Read the events of many entities concurrently, in bounded memory."""
 
-import math
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Executor
 from functools import partial
@@ -8,14 +7,14 @@ from typing import Any
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
-from bridge.core.watermark.requests import Deletion, DeletionsRead, EventRange, EventsRead
+from bridge.core.watermark.requests import EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb.items import Item
 
-__all__ = ["DynamodbDeletions", "DynamodbEventReader"]
+__all__ = ["DynamodbEventReader"]
 
 
 class DynamodbEventReader:
@@ -80,22 +79,3 @@ class DynamodbEventReader:
         }
         for page in self._client.get_paginator("query").paginate(**query):
             yield from page["Items"]
-
-
-class DynamodbDeletions:
-    """A `DeletionReader` for actor-ts. `bridge init` notes nothing: the table is not bridge's."""
-
-    def __init__(
-        self, events: DynamodbEventReader, threads: Executor, feed: StreamFeed | None
-    ) -> None:
-        self._events = events
-        self._threads = threads
-        self._feed = feed
-
-    def read(self, persistence_ids: Sequence[str]) -> DeletionsRead:
-        with dynamodb_errors("querying deleted events"):
-            numbers = list(self._threads.map(self._events.deleted_to, persistence_ids))
-        deleted = {
-            pid: Deletion(to) for pid, to in zip(persistence_ids, numbers, strict=True) if to
-        }
-        return DeletionsRead(deleted, math.inf if self._feed is None else self._feed.delivered_ms())

@@ -19,7 +19,7 @@ def _table(target: Target) -> DynamodbTable:
 
 FACTORIES: Final = WatermarkFactories(
     new_store=lambda target, _: DynamodbStore(target.relay, target.url, _table(target)),
-    new_installer=lambda target: DynamodbInstaller(target.url, _table(target)),
+    new_installer=lambda target: DynamodbInstaller(target.relay, target.url, _table(target)),
     new_source=lambda target, heads, max_bytes: DynamodbSource(
         target.url, _table(target), heads, max_bytes
     ),

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bridge.journals.dynamodb.clients import Clients
+from bridge.journals.dynamodb.deletions import DeletionNotes
 from bridge.journals.dynamodb.table import (
     DynamodbTable,
     TableDescription,
@@ -18,6 +19,7 @@ from bridge.journals.dynamodb.table import (
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
+from bridge.journals.watermark.install import noting_deletions
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb.items import HEADS_INDEX
 
@@ -29,6 +31,11 @@ STREAM_TAG = "bridge-stream"
 """Marks tables whose stream `bridge init` enabled; `uninstall` leaves other streams on."""
 
 _STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
+
+_ALLOW_NOTES = (
+    "allow Scan on table {table}, and CreateTable, DescribeTable, GetItem and PutItem on the "
+    "tables {table}.bridge_state.*, and run `bridge init` again"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,19 +55,38 @@ class Change:
 
 
 class DynamodbInstaller(Installer):
-    """Creates the table of layout `bridge`, or enables the stream of a third-party table."""
+    """Creates the table of layout `bridge` for the relay (app, journal).
 
-    def __init__(self, url: str, table: DynamodbTable) -> None:
+    For a table of actor-ts, it enables the stream, and notes the deletions so far.
+    """
+
+    def __init__(self, relay: tuple[str, str], url: str, table: DynamodbTable) -> None:
+        self._relay = relay
         self._url = url
         self._table = table
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._client(relay_role) as client:
-            return [str(change) for change in self._additions(client)]
+            commands = [str(change) for change in self._additions(client)]
+            notes = self._notes(client)
+            if notes is not None and not notes.is_complete():
+                name = notes.table.name
+                commands.append(f"# `bridge init` also copies each deletedTo to a new table {name}")
+            return commands
 
     def install(self, relay_role: str | None) -> None:
         with self._client(relay_role) as client:
             self._send(client, self._additions(client))
+        with (
+            noting_deletions(_ALLOW_NOTES.format(table=self._table.name)),
+            self._client(relay_role) as client,
+        ):
+            notes = self._notes(client)
+            if notes is not None and not notes.is_complete():
+                if not notes.exists():
+                    create_notes(notes.table).send(client)
+                _wait(client, "table_exists", notes.table.name)
+                notes.write()
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         kept = self._table.layout == "bridge" and not drop_events
@@ -99,7 +125,17 @@ class DynamodbInstaller(Installer):
             return [drop(self._table)]
         tags = client.list_tags_of_resource(ResourceArn=found.arn)["Tags"]
         ours = any(tag["Key"] == STREAM_TAG for tag in tags)
-        return stream_off(self._table, found) if ours else []
+        changes = stream_off(self._table, found) if ours else []
+        notes = self._notes(client)
+        if notes is not None and notes.exists():
+            changes.append(drop(notes.table))
+        return changes
+
+    def _notes(self, client: Any) -> DeletionNotes | None:
+        """Return None for layout `bridge`, which records no deletions."""
+        if self._table.layout == "bridge":
+            return None
+        return DeletionNotes(client, self._relay, self._table)
 
     def _has_events(self, client: Any) -> bool:
         return bool(client.scan(TableName=self._table.name, Limit=1, ConsistentRead=True)["Items"])
@@ -108,9 +144,10 @@ class DynamodbInstaller(Installer):
         """Apply the changes, waiting for each to complete."""
         for change in changes:
             change.send(client)
-            gone = change.operation == "delete-table"
-            waiter = client.get_waiter("table_not_exists" if gone else "table_exists")
-            waiter.wait(TableName=self._table.name, WaiterConfig={"Delay": 2, "MaxAttempts": 150})
+            if change.operation == "delete-table":
+                _wait(client, "table_not_exists", change.request["TableName"])
+            else:
+                _wait(client, "table_exists", self._table.name)
 
     def _findings(self, found: TableDescription | None) -> Iterator[Finding]:
         name = self._table.name
@@ -154,17 +191,34 @@ class DynamodbInstaller(Installer):
             yield clients.tables
 
 
-def create(table: DynamodbTable) -> Change:
-    """Create a table of layout `bridge`, with a stream and on-demand billing."""
+def _wait(client: Any, waiter: str, table_name: str) -> None:
+    five_minutes = {"Delay": 2, "MaxAttempts": 150}
+    client.get_waiter(waiter).wait(TableName=table_name, WaiterConfig=five_minutes)
+
+
+def _on_demand_table(table: DynamodbTable, **indexed_types: str) -> dict[str, Any]:
+    """Return the request for a table with the keys of its layout."""
     keys = [(table.entity, "HASH"), (table.number, "RANGE")]
-    types = {table.entity: "S", table.number: "N", "head_of": "S"}
-    request = {
+    types = {table.entity: "S", table.number: "N", **indexed_types}
+    return {
         "TableName": table.name,
         "BillingMode": "PAY_PER_REQUEST",
         "AttributeDefinitions": [
             {"AttributeName": name, "AttributeType": kind} for name, kind in types.items()
         ],
         "KeySchema": [{"AttributeName": name, "KeyType": kind} for name, kind in keys],
+    }
+
+
+def create_notes(table: DynamodbTable) -> Change:
+    """Create the table of `DeletionNotes`."""
+    return Change("create-table", _on_demand_table(table))
+
+
+def create(table: DynamodbTable) -> Change:
+    """Create a table of layout `bridge`, with a stream and on-demand billing."""
+    request = {
+        **_on_demand_table(table, head_of="S"),
         "GlobalSecondaryIndexes": [
             {
                 "IndexName": HEADS_INDEX,

@@ -15,7 +15,8 @@ from bridge.core.watermark.requests import (
 from bridge.drivers.failures import not_connected
 from bridge.journals.aws.clients import AT_ONCE
 from bridge.journals.dynamodb.clients import Clients
-from bridge.journals.dynamodb.event_reader import DynamodbDeletions, DynamodbEventReader
+from bridge.journals.dynamodb.deletions import DeletionNotes, DynamodbDeletions
+from bridge.journals.dynamodb.event_reader import DynamodbEventReader
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.sweep import EntityLister
@@ -56,7 +57,8 @@ class DynamodbStore:
             self._clients.tables, self._table, self._threads, self._feed
         )
         if self._table.layout == "actor-ts":
-            self.deletions = DynamodbDeletions(self._events, self._threads, self._feed)
+            notes = DeletionNotes(self._clients.tables, self._relay, self._table)
+            self.deletions = DynamodbDeletions(self._events, notes, self._threads, self._feed)
         self._found = found
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:

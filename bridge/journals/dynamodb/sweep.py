@@ -12,7 +12,7 @@ from bridge.logs import get_logger
 from bridge.writer.aws_errors import THROTTLED, dynamodb_errors, error_code
 from bridge.writer.dynamodb.items import HEADS_INDEX, Item
 
-__all__ = ["EntityLister"]
+__all__ = ["AFTER_ALL", "EntityLister"]
 
 _log = get_logger("bridge.journals.dynamodb")
 
@@ -25,7 +25,7 @@ _LISTED = 1_000
 _MAX_THROTTLES = 5
 """Limit for consecutive throttled responses, each of which boto3 retried for some ten seconds."""
 
-_AFTER_ALL = 2**63 - 1
+AFTER_ALL = 2**63 - 1
 """No event has this sequence number."""
 
 
@@ -117,7 +117,7 @@ def _by_table(client: Any, table: DynamodbTable, position: _ScanPosition) -> _Li
         "ExpressionAttributeNames": {"#entity": table.entity, "#number": table.number},
     }
     if position.after:
-        request["ExclusiveStartKey"] = table.key_of(position.after, _AFTER_ALL)
+        request["ExclusiveStartKey"] = table.key_of(position.after, AFTER_ALL)
     page = client.scan(**request)
     # items come in ascending order, so the last one wins
     last = {table.key(item)[0]: table.last_number(item) for item in page["Items"]}

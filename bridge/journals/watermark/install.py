@@ -11,8 +11,8 @@ __all__ = ["noting_deletions"]
 
 
 @contextmanager
-def noting_deletions() -> Iterator[None]:
-    """Tolerate a user that may change the schema, but may not read or write data."""
+def noting_deletions(hint: str = "run `bridge init` again as the relay's user") -> Iterator[None]:
+    """Tolerate a user that may set up the journal, but may not read data or write the notes."""
     try:
         yield
     except BridgeError as e:
@@ -22,4 +22,4 @@ def noting_deletions() -> Iterator[None]:
             f"the deletions so far were not noted ({e.what}), so events that are deleted before a "
             "relay's first sweep are not reported as lost"
         )
-        warn_of_risks([warning(what, "run `bridge init` again as the relay's user")])
+        warn_of_risks([warning(what, hint)])

@@ -111,6 +111,8 @@ class WatermarkJournal:
         watermark.full.clear()
         self._alarms.deleted(watermark.lost)
         watermark.lost.clear()
+        self._alarms.undated(watermark.undated, self._clock_ms())
+        watermark.undated.clear()
         return LivePage(**vars(page))
 
     def read_entity(
@@ -228,6 +230,11 @@ class Alarms:
         """Report the events that the application deleted before they were published."""
         for pid, first, last in lost:
             report_loss(_log.error, LossCause.COMPACTED, persistence_id=pid, first=first, last=last)
+
+    def undated(self, persistence_ids: Sequence[str], now_ms: float) -> None:
+        """Warn of deleted events that count as no loss only because their time is unknown."""
+        if persistence_ids:
+            self._warn("deletions_undated", now_ms, persistence_id=persistence_ids[0])
 
     def feed_lost(self, why: str) -> None:
         """Log that the change feed cannot be resumed."""

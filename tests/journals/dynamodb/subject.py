@@ -2,8 +2,10 @@
 
 from collections.abc import Mapping
 from typing import Any, ClassVar
+from unittest.mock import patch
 
 from bridge.journals.dynamodb.clients import DynamodbUrl
+from bridge.journals.dynamodb.deletions import DeletionNotes
 from bridge.journals.dynamodb.installer import DynamodbInstaller
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.table import DynamodbTable
@@ -33,7 +35,7 @@ class DynamodbSubject(UnorderedSubject):
         self.installer().install(None)
 
     def installer(self) -> DynamodbInstaller:
-        return DynamodbInstaller(self.url, self.table)
+        return DynamodbInstaller((APP, NAME), self.url, self.table)
 
     def make_store(self) -> DynamodbStore:
         return DynamodbStore((APP, NAME), self.url, self.table)
@@ -118,19 +120,30 @@ class ActorTsSubject(DynamodbSubject):
         self.put({**self.table.key_of(pid, 0), "deletedTo": {"N": str(last)}})
 
     def init_again(self) -> None:
+        self.forget_notes()
         self.installer().install(None)
+
+    def forget_notes(self) -> None:
+        notes = DeletionNotes(self.client, (APP, NAME), self.table)
+        if notes.exists():
+            self.client.delete_table(TableName=notes.table.name)
 
 
 class UninstalledSubject(ActorTsSubject):
     """The same before `bridge init`. moto cannot disable a stream and go on."""
 
     def __init__(self, server: DynamodbServer, *, enables_stream: bool) -> None:
-        self._enables_stream = False
+        self._is_created = False
         super().__init__(server)
-        self._enables_stream = enables_stream
+        self._is_created, self._enables_stream = True, enables_stream
 
     def init_again(self) -> None:
+        if not self._is_created:
+            return
         if self._enables_stream:
+            super().init_again()
+            return
+        with patch("bridge.journals.dynamodb.installer.stream_on", return_value=[]):
             super().init_again()
 
 

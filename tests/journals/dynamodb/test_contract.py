@@ -79,8 +79,6 @@ class TestDeletions(RecordedDeletionsContract):
 
 
 class TestDeletionsWithoutAStream(RecordedDeletionsContract):
-    is_initialised = False  # `bridge init` would enable the stream
-
     @pytest.fixture
     def subject(self, dynamodb):
         subject = UninstalledSubject(dynamodb, enables_stream=False)

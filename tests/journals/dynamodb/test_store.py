@@ -6,18 +6,25 @@ from contextlib import closing
 from typing import Any
 
 import pytest
+from botocore.client import BaseClient
 from botocore.exceptions import ClientError
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import UnreadableRow
-from bridge.core.watermark.requests import EventRange
+from bridge.core.watermark.requests import Deletion, EventRange
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.stream_shards import StreamShards
 from tests.contracts.journal_subject import Reading, keys
-from tests.journals.dynamodb.subject import SUBJECTS, ActorTsSubject, DynamodbSubject
+from tests.journals.dynamodb.subject import (
+    SUBJECTS,
+    ActorTsSubject,
+    DynamodbSubject,
+    UninstalledSubject,
+)
 from tests.journals.requests import recorded
+from tests.logs.capture import capture_logs
 from tests.services.dynamodb import DynamodbServer
 from tests.waiting import wait_until
 
@@ -173,6 +180,50 @@ def test_a_sweep_lists_deleted_events_that_the_stream_has(dynamodb: DynamodbServ
         assert _sweep(store) == {"wiped": 2}
 
 
+def _deny_the_notes(monkeypatch) -> None:
+    """Act as a policy that names only the journal's table."""
+    call = BaseClient._make_api_call
+
+    def guarded(client, operation, request):
+        if ".bridge_state." in request.get("TableName", ""):
+            raise ClientError({"Error": {"Code": "AccessDeniedException"}}, operation)
+        return call(client, operation, request)
+
+    monkeypatch.setattr(BaseClient, "_make_api_call", guarded)
+
+
+def test_a_policy_for_the_journals_table_alone_works_and_is_told_its_limit(dynamodb, monkeypatch):
+    journal = UninstalledSubject(dynamodb, enables_stream=False)
+    journal.commit(("p", 1), ("p", 2))
+    journal.compact("p", 1)
+    _deny_the_notes(monkeypatch)
+    with capture_logs() as logs:
+        journal.init_again()
+        reading = Reading(journal)
+        wait_until(lambda: keys(reading.page().rows) == [("p", 2)], 30, "p/2 is published")
+    warnings = {line["event"]: line for line in logs if line["log_level"] != "info"}
+    assert warnings.keys() == {"install_warning", "deletions_undated"}
+    assert f"{journal.table.name}.bridge_state.*" in warnings["install_warning"]["hint"]
+    journal.installer().uninstall(None, drop_events=False)
+    journal.close()
+
+
+def test_init_notes_every_page_of_deletions_and_only_once(dynamodb, monkeypatch):
+    monkeypatch.setattr("bridge.journals.dynamodb.deletions._SCANNED_AT_ONCE", 2)
+    journal = ActorTsSubject(dynamodb)
+    journal.forget_notes()
+    for deleted_to, pid in enumerate("abcd"):
+        journal.commit(*((pid, number) for number in range(1, 6)))
+        journal.compact(pid, deleted_to)
+    assert "copies each deletedTo" in journal.installer().plan(None)[0]
+    journal.installer().install(None)
+    journal.compact("b", 4)
+    journal.installer().install(None)
+    found = _connected(journal).deletions.read(list("abcd")).by_entity
+    assert found == {"b": Deletion(4, 1), "c": Deletion(2, 2), "d": Deletion(3, 3)}
+    journal.close()
+
+
 def test_the_stream_is_switched_on_and_off_again(dynamodb: DynamodbServer) -> None:
     journal = ActorTsSubject(dynamodb)
     installer = journal.installer()
@@ -180,7 +231,7 @@ def test_the_stream_is_switched_on_and_off_again(dynamodb: DynamodbServer) -> No
     journal.commit(("p", 1))
     assert installer.plan(None) == []
     assert installer.inspect().findings == ()
-    assert len(installer.removal_plan(None, drop_events=False)) == 2
+    assert len(installer.removal_plan(None, drop_events=False)) == 3
     installer.uninstall(None, drop_events=False)
     assert not _connected(journal).indexed
     assert [finding.severity for finding in installer.inspect().findings] == ["warning"]
