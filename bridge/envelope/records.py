@@ -134,6 +134,7 @@ A plain tuple, which Python unpacks twice as fast as a named one.
 """
 
 _Targets = tuple[_Target, ...] | str
+"""The topics of a list of tags, or why a row with these tags cannot be sent."""
 
 
 class _BlockTarget(dict[int, Targets]):
@@ -152,7 +153,9 @@ class _BlockTarget(dict[int, Targets]):
         self.last_ms = min([_INT64_MAX, *(last_ms for _, last_ms in times)])
 
     def __missing__(self, key_hash: int) -> Targets:
-        self[key_hash] = found = tuple(of[key_hash % len(of)][0] for of in self._choices)
+        singles = (choices[key_hash % len(choices)] for choices in self._choices)
+        found = tuple(partition for (partition,) in singles)
+        self[key_hash] = found
         return found
 
 
@@ -186,9 +189,10 @@ class RowEncoder:
         needs_topic: bool = False,
         expects_topic: bool = False,
     ) -> None:
-        is_unplanned = not names.routes(()) and names.of_tag("") is not None
-        self._needs_topic = needs_topic and is_unplanned
-        self._reports_no_topic = expects_topic and is_unplanned and not needs_topic
+        # A missing tag is no fault if the configuration gives such rows a topic, or excludes them.
+        is_missing_tag_a_fault = not names.routes(()) and names.of_tag("") is not None
+        self._needs_topic = needs_topic and is_missing_tag_a_fault
+        self._reports_no_topic = expects_topic and is_missing_tag_a_fault and not needs_topic
         self._block_rows = block_rows
         self._formatter = formatter
         self._event_times = event_times
@@ -229,25 +233,29 @@ class RowEncoder:
         self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str], now_ms: int
     ) -> list[Encoded[OutboundRecord]]:
         """Like `encode`, but return the rows that can be sent in blocks, which is much faster."""
-        rows, prepared = all_with_user_headers(rows), self._prepare(rows, topics)
+        prepared = self._prepare(rows, topics)
+        rows = all_with_user_headers(rows)
         targets = {tags: self._block_target(found, now_ms) for tags, found in prepared.items()}
         encoded: list[Encoded[OutboundRecord]] = []
         for at in range(0, len(rows), self._block_rows):
-            some = rows[at : at + self._block_rows]
+            block_rows = rows[at : at + self._block_rows]
             try:
-                if block := self._encode_block(some, targets):
+                if block := self._encode_block(block_rows, targets):
                     encoded.append(block)
                     continue
-                each = self._encode_each(some, prepared, now_ms)
+                each = self._encode_each(block_rows, prepared, now_ms)
             except BlockError as e:
-                row = some[e.index]
                 each = [
-                    *self._encode_each(some[: e.index], prepared, now_ms),
-                    self._unfit(row, e.error),
-                    *self._encode_each(some[e.index + 1 :], prepared, now_ms),
+                    *self._encode_each(block_rows[: e.index], prepared, now_ms),
+                    self._unfit(block_rows[e.index], e.error),
+                    *self._encode_each(block_rows[e.index + 1 :], prepared, now_ms),
                 ]
+            # Rows that were encoded singly still travel as a block, unless one must be parked.
             _, _, _, records, sizes, partitions, problems, *_ = zip(*each, strict=True)
-            encoded += each if any(problems) else [EncodedBlock(some, records, sizes, partitions)]
+            if any(problems):
+                encoded += each
+            else:
+                encoded.append(EncodedBlock(block_rows, records, sizes, partitions))
         return encoded
 
     def _prepare(
@@ -263,14 +271,19 @@ class RowEncoder:
     def _encode_block(
         self, rows: Sequence[JournalRow], targets: Mapping[_Tags, _BlockTarget | None]
     ) -> EncodedBlock[OutboundRecord] | None:
-        """Return a block if each row is well within all limits. Raises `BlockError`."""
+        """Return a block if each row is well within all limits. Raises `BlockError`.
+
+        This is the fast path: it checks whole columns, and builds no record. At any doubt it
+        returns None, and `_encode_one`, which has all the rules, decides about each row.
+        """
         if (formatter := self._formatter) and not formatter.formats_blocks:
             return None
         columns = list(zip(*rows, strict=True))
         _, _, payloads, tags, times, *_ = columns
         distinct = set(tags)
         used = {tags: target for tags in distinct if (target := targets[tags]) is not None}
-        if len(used) < len(distinct) or not all(payloads) or UnreadableRow in map(type, rows):
+        has_unusable_topic = len(used) < len(distinct)
+        if has_unusable_topic or not all(payloads) or UnreadableRow in map(type, rows):
             return None
         if self._names.compacted and JSON_NULL in payloads:  # it may be a tombstone
             return None
@@ -297,7 +310,8 @@ class RowEncoder:
             records, sizes = formatted, _formatted_sizes(formatted)
             if max(sizes) > min(target.max_bytes for target in used.values()):
                 return None
-        return EncodedBlock(rows, records, list(map(mul, sizes, map(len, partitions))), partitions)
+        sizes_in_all_topics = list(map(mul, sizes, map(len, partitions)))
+        return EncodedBlock(rows, records, sizes_in_all_topics, partitions)
 
     def _encode_each(
         self, rows: Sequence[JournalRow], prepared: Mapping[_Tags, _Targets], now_ms: int
@@ -340,6 +354,7 @@ class RowEncoder:
     def _targets(self, tags: tuple[str, ...], topics: Mapping[str, TopicFacts | str]) -> _Targets:
         """Return the topics of these tags, or why one of them cannot be used."""
         if problem := self._tags_problem(tags):
+            # A row that would go to no topic anyway is skipped, not parked.
             return problem if self._names.routes(tags) else ()
         if self._needs_topic and not tags:
             return _NO_TOPIC
@@ -383,7 +398,8 @@ class RowEncoder:
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()
         total = 0
-        # Unlike NULL, it is a valid value, so the consumers of the row's other topics still get it.
+        # JSON's null deletes the key in a compacted topic. Unlike NULL it is a valid value, so the
+        # consumers of the row's other topics still get it.
         deletes_if_compacted = is_json_null(payload, row.content_type)
         for facts, topic, singles, limit, limits_time in targets:
             partition = key_hash % len(singles)
@@ -400,6 +416,7 @@ class RowEncoder:
             elif deletes and payload is not None:
                 record = _without_value(row, record)
                 size = _size_bound(record)
+            # `size` is an upper bound, so only a record near the limit is measured exactly.
             if size > limit and (exact := exact_size(record)) > limit:
                 why = f"topic {facts.name} takes max.message.bytes={facts.max_message_bytes}"
                 return self._unsendable(row, exact, why)
@@ -432,8 +449,10 @@ def _header_problem(error: UnicodeEncodeError | HeaderNameError) -> str:
 def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:
     """Return the row with its records marked as out of order."""
     records = (
-        r if LATE_HEADER in r.headers else r._replace(headers=[*r.headers, LATE_HEADER])
-        for r in row.records
+        record
+        if LATE_HEADER in record.headers
+        else record._replace(headers=[*record.headers, LATE_HEADER])
+        for record in row.records
     )
     return row._replace(records=tuple(records))
 
@@ -455,6 +474,7 @@ def exact_size(record: OutboundRecord) -> int:
     fields = [record.key, record.value or b""]
     for name, value in record.headers:
         fields += [name.encode(), value.encode() if isinstance(value, str) else value or b""]
+    # The attributes and the deltas of the time and the offset take one byte each.
     body = 3 + _varint_length(len(record.headers))
     body += sum(_varint_length(len(field)) + len(field) for field in fields)
     return _BATCH_OVERHEAD + _varint_length(body) + body
@@ -473,16 +493,18 @@ def _size_bound(record: OutboundRecord) -> int:
 
 def _formatted_sizes(records: LazyRecords) -> list[int]:
     """Return an upper bound of `exact_size` for each row."""
+    # The key is also in three headers.
     columns = zip(records.rows, records.keys, records.kinds, records.framed_metadata, strict=True)
     return [
-        _OVERHEAD + 4 * len(key) + len(row[2] or b"") + kind[2] + len(last_headers)
+        _OVERHEAD + 4 * len(key) + len(row.payload or b"") + kind.size + len(last_headers)
         for row, key, kind, last_headers in columns
     ]
 
 
 def _varint_length(number: int) -> int:
     """Return the size of a non-negative number as a zigzag varint."""
-    return max(1, -(-(2 * number).bit_length() // 7))
+    bits = (2 * number).bit_length()
+    return max(1, (bits + 6) // 7)
 
 
 def _unrouted(row: JournalRow) -> EncodedRow[OutboundRecord]:

@@ -91,7 +91,8 @@ class RelayDriver:
         self._observer = observer or ShardObserver()
         self._log = _log.bind(shard=shard)
         self.report = ShardReport()
-        self._read_rows = self._reader_waits = False
+        self._has_read_rows = False  # since the last failure
+        self._reader_waits = False  # it is in a `ReadPage` that waits for the log
         self._machine = machine
         self._reader = reader
         self._publisher = publisher
@@ -101,10 +102,12 @@ class RelayDriver:
         self._stopping = False
         self._commit_requested = False
         self.released = False
-        self._began_ms = self._turn_ms = self._clock_ms()
+        self._began_ms = self._clock_ms()
+        self._turn_ms = self._began_ms  # of the loop's latest turn, which counts as progress
         self._thread: _ReaderThread | None = None
         self.detached_at_ms: float | None = None
-        self._reported = (0, 0)
+        self._reported_duplicates = 0
+        self._reported_late = 0
         self._reported_parking_counts = ParkingCounts()
         self._reported_stall: str | None = None
         self._timeline: int | None = None  # of the committed cursor
@@ -171,6 +174,7 @@ class RelayDriver:
             self._machine.must_commit = self._publisher.losses.are_pending or self._commit_requested
             if self._stopping:
                 self._machine.stop(self._turn_ms)
+            # A reader that waits for the log is woken once the machine has other work for it.
             if self._reader_waits and not self._machine.log_wait_ms(self._turn_ms):
                 self._reader_waits = False
                 self._reader.wake()
@@ -191,6 +195,7 @@ class RelayDriver:
                     self._receive(effect, outcome, self._clock_ms() - began_ms)
 
     def _prefetch(self, thread: _ReaderThread) -> None:
+        """Keep the reader busy; the publisher calls this while it sends a transaction."""
         self._take_outcomes(wait_ms=0)
         self._turn_ms = self._clock_ms()
         effect = self._machine.prefetch(self._turn_ms)
@@ -233,8 +238,9 @@ class RelayDriver:
             case _, PageRead():
                 self._report_left_out(outcome)
                 self._report_stall()
-                self._read_rows = self._read_rows or bool(outcome.rows)
-                if was_running and not self._read_rows:
+                self._has_read_rows = self._has_read_rows or bool(outcome.rows)
+                # Only their commit shows that rows can be published; an idle shard has none.
+                if was_running and not self._has_read_rows:
                     self._note_success()
             case _, CursorRead(cursor):
                 self._timeline = cursor.identity.timeline if cursor else None
@@ -295,7 +301,7 @@ class RelayDriver:
             outcome.cursor,
             effect.batch.steps[: outcome.steps],
             took_ms,
-            duplicates=accumulator.duplicates_dropped - self._reported[0],
+            duplicates=accumulator.duplicates_dropped - self._reported_duplicates,
             dead_letters=accumulator.parking_counts.parked - self._reported_parking_counts.parked,
             parked=accumulator.parked,
             # A released event can be late.
@@ -303,7 +309,7 @@ class RelayDriver:
         )
 
     def _note_failure(self, error: BridgeError) -> None:
-        self._read_rows = False
+        self._has_read_rows = False
         self.report = replace(self.report, error=error)
 
     def _note_success(self) -> None:
@@ -326,15 +332,17 @@ class RelayDriver:
 
     def _report_switch_over(self, timeline: int) -> None:
         before, self._timeline = self._timeline, timeline
-        if before not in (None, timeline) and NO_TIMELINE not in (before, timeline):
+        are_both_known = before is not None and NO_TIMELINE not in (before, timeline)
+        if are_both_known and before != timeline:
             self._log.info("database_switched_over", old_timeline=before, timeline=timeline)
             self._observer.switched_over(self._shard)
 
     def _report_dropped(self) -> None:
-        dropped, late = self._machine.accumulator.duplicates_dropped, self._machine.accumulator.late
-        if (dropped, late) != self._reported:
+        accumulator = self._machine.accumulator
+        dropped, late = accumulator.duplicates_dropped, accumulator.late
+        if (dropped, late) != (self._reported_duplicates, self._reported_late):
             self._log.warning("rows_out_of_the_ordinary", duplicates_dropped=dropped, late=late)
-            self._reported = (dropped, late)
+            self._reported_duplicates, self._reported_late = dropped, late
 
     def _report_left_out(self, page: PageRead[OutboundRecord]) -> None:
         if page.missing:
@@ -367,7 +375,8 @@ class RelayDriver:
     def _report_parked(self) -> None:
         accumulator = self._machine.accumulator
         if accumulator.parking_counts != self._reported_parking_counts:
-            parked, released = self._reported_parking_counts = accumulator.parking_counts
+            self._reported_parking_counts = accumulator.parking_counts
+            parked, released = accumulator.parking_counts
             self._log.warning(
                 "parked", events=parked, releases=released, entities_waiting=len(accumulator.parked)
             )

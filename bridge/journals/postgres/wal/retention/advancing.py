@@ -105,13 +105,15 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         if self._holder is not None and self._holder.is_alive:
             return
         self._let_go()
-        database, now = self._query_slot()
-        if now.active and self._takes_over:  # only once, in case this relay has been replaced too
+        database, status = self._query_slot()
+        if (
+            status.active and self._takes_over
+        ):  # only once, in case this relay has been replaced too
             with self._errors():
                 end_holder(self._connected(), database.slot)
-            now = self._when_free()
+            status = self._when_free()
         self._takes_over = False
-        if not (now.active or _is_backlog(now)) and self._has_spare_sender():
+        if not (status.active or _is_backlog(status)) and self._has_spare_sender():
             self._holder = SlotHolder(self._url, f"{self._label} slot", database.slot)
 
     def is_urgent(self) -> bool:
@@ -125,11 +127,11 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
 
         Otherwise return a dummy: the slot itself is the checkpoint, and each advance is checked.
         """
-        database, now = self._query_slot()
-        if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
+        database, status = self._query_slot()
+        if status.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
                 database.keep_alive()
-        return PurgeCheckpoint("", "") if now.flushed > (now.confirmed or 0) else None
+        return PurgeCheckpoint("", "") if status.flushed > (status.confirmed or 0) else None
 
     def release(
         self, _checkpoint: PurgeCheckpoint, cursor: Cursor, _parked: Sequence[ParkedEntity], /
@@ -145,19 +147,19 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
 
     def purge(self) -> bool:
         """Advance the slot. Return False, because one call leaves no work to a next one."""
-        database, now = self._query_slot()
+        database, status = self._query_slot()
         # A margin stays before the cursors, bounded both in bytes and in time.
         lsn = max(self._published - self._kept, self._published_before(self._kept_s))
-        hurries = self._wait.is_urgent and (now.retained or 0) <= _BACKLOG_BYTES
+        hurries = self._wait.is_urgent and (status.retained or 0) <= _BACKLOG_BYTES
         if hurries:
             lsn = max(lsn, self._published_before(min(self._kept_s, _URGENT_KEPT_S)))
             log_running_transactions(self._url, f"{self._label} standby")
-        if lsn <= (now.confirmed or 0):
+        if lsn <= (status.confirmed or 0):
             return False
         if self._holder is not None:
-            stays_held = not (hurries or _is_backlog(now))
+            stays_held = not (hurries or _is_backlog(status))
             if stays_held and (allowed := self._allowed(lsn)) is not None:
-                if allowed > (now.confirmed or 0):
+                if allowed > (status.confirmed or 0):
                     self._holder.advance(allowed)
                 return False
             self._let_go()  # until the next `hold`
@@ -188,9 +190,10 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
     def _when_free(self) -> SlotStatus:
         """Wait briefly for the server to release the slot of a sender that is ending."""
         for _ in attempts(_RELEASE_S, 0.002):
-            if not (now := self._query_slot()[1]).active:
+            _, status = self._query_slot()
+            if not status.active:
                 break
-        return now
+        return status
 
     def _has_spare_sender(self) -> bool:
         """Return whether holding the slot would leave one for a reader or a standby."""
@@ -205,9 +208,9 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
     def _query_slot(self) -> tuple[WalDatabase, SlotStatus]:
         with self._errors():
             database, slot = require_slot(self._connected(), self._table)
-            now = database.slot_status()
-        require_retained(self._table.display_name, slot, now, WalPosition(now.confirmed or 0))
-        return database, now
+            status = database.slot_status()
+        require_retained(self._table.display_name, slot, status, WalPosition(status.confirmed or 0))
+        return database, status
 
     def _connect(self) -> Connection[TupleRow]:
         return connect(self._url, self._label)
@@ -219,5 +222,5 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
         return database_errors(f"moving the replication slot of journal {self._table.display_name}")
 
 
-def _is_backlog(now: SlotStatus) -> bool:
-    return now.flushed - (now.confirmed or 0) > _BACKLOG_BYTES
+def _is_backlog(status: SlotStatus) -> bool:
+    return status.flushed - (status.confirmed or 0) > _BACKLOG_BYTES

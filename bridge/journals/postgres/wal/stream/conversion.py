@@ -78,11 +78,14 @@ class WalRowConverter:
         self._limits = limits
         self._statements: dict[tuple[str, Types], bytes] = {}
         layout = table.layout
-        self._payloads = [*filter(None, [layout.binary_payload]), reference(layout.payload).column]
-        self._tags = reference(layout.tag_column or "").column
+        self._payload_columns = [reference(layout.payload).column]
+        if layout.binary_payload:
+            self._payload_columns.insert(0, layout.binary_payload)
+        self._tag_column = reference(layout.tag_column or "").column
         # An event without a sequence number is in the log or in the backfill, never in both.
         self._is_backfill = sql.SQL("false") if table.is_outbox_from_log else queries.is_backfill
-        self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
+        # An event up to this size is within both limits, so its parts need not be measured.
+        self._small_bytes = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
         self._plain = PlainRows(layout, limits.event)
         self._columns = read_columns(table)
@@ -101,21 +104,27 @@ class WalRowConverter:
         Raises:
             UnfitRowsError: the columns of the first row do not fit the layout.
         """
-        types = found[0].types
-        count = next((i for i, row in enumerate(found) if row.types != types), len(found))
-        alike = found[:count]
-        if (events := self._converted_here(alike, first)) is None:
-            events, count = self._converted_by_server(alike)
-            events = events if first is None else with_numbers(events, first)
-        elif not self._table.is_outbox_from_log and self._has_backfill:
+        # A migration may change the columns' types between two rows, and a statement casts to one
+        # set of types. So a page ends where they change.
+        _, same_types = next(groupby(found, attrgetter("types")))
+        alike = list(same_types)
+        events = self._converted_here(alike, first)
+        if events is None:
+            events, used = self._converted_by_server(alike)
+            if first is not None:
+                events = with_numbers(events, first)
+            return events, used
+        if self._may_repeat_backfill:
             events = self._without_backfill(events)
-        return events, count
+        return events, len(alike)
 
     def _converted_here(
         self, alike: Sequence[WalRow], first: int | None
     ) -> list[JournalRow] | None:
+        """Convert the rows without the server; return None if any of them is not plain enough."""
         types = alike[0].types
-        if not self._is_utf8 or isinstance(types, str) or any(map(attrgetter("left_out"), alike)):
+        has_withheld_values = any(map(attrgetter("left_out"), alike))
+        if not self._is_utf8 or isinstance(types, str) or has_withheld_values:
             return None
         values = zip(*[row.values for row in alike], strict=True)
         logged = LoggedColumns(
@@ -127,12 +136,15 @@ class WalRowConverter:
         return self._plain.events(logged, first)
 
     def _converted_by_server(self, alike: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
+        """Return a page of events, and how many of the rows it has used up."""
         raws, contents = self._evaluated(alike)
         make = self._queries.row_maker
         rows, used = take_page(raws, make, lambda raw: contents[raw[SORT_KEY:]], self._limits)
         if used == len(raws):
             return rows, len(alike)
-        return rows, [row.sort_key for row in alike].index(raws[used][SORT_KEY:])
+        # The server has left out the backfill's rows, so `used` does not count logged rows.
+        first_unused = raws[used][SORT_KEY:]
+        return rows, [row.sort_key for row in alike].index(first_unused)
 
     def keys(self, found: Sequence[WalRow], *, published: bool = False) -> list[LoggedKey]:
         """Return the keys of the rows' events.
@@ -141,8 +153,10 @@ class WalRowConverter:
             published: leave out rows whose columns no longer fit, in place of raising. A
                 journal of many tables always does, because it parks them.
         """
+        table = self._table
+        uses_own_time = table.layout.timestamp and not table.is_outbox_from_log
         keys = []
-        for _, group in groupby(found, lambda row: row.types):
+        for _, group in groupby(found, attrgetter("types")):
             alike = list(group)
             try:
                 selected = self._select("streamed_keys", alike)
@@ -152,8 +166,7 @@ class WalRowConverter:
                 raise
             for pid, sequence_nr, time_ms, is_backfill, number in selected:
                 row = alike[number - 1]
-                known = self._table.layout.timestamp and not self._table.is_outbox_from_log
-                at_ms = time_ms if known else row.committed_ms
+                at_ms = time_ms if uses_own_time else row.committed_ms
                 keys.append(LoggedKey(row.sort_key, pid, sequence_nr, at_ms, is_backfill))
         return keys
 
@@ -167,7 +180,7 @@ class WalRowConverter:
 
     def repeated(self, used: Sequence[WalRow], events: Sequence[JournalRow]) -> list[RowKey]:
         """Return the keys of the rows that `rows` has left out, because the backfill has them."""
-        if len(events) == len(used) or self._table.is_outbox_from_log or not self._has_backfill:
+        if len(events) == len(used) or not self._may_repeat_backfill:
             return []
         keys = self.keys(used)
         return [RowKey(key.persistence_id, key.sequence_nr) for key in keys if key.is_backfill]
@@ -184,15 +197,21 @@ class WalRowConverter:
                 raw[TIMESTAMP] = row.committed_ms
             # Only now is its transaction certainly visible.
             row.is_stored = row.stored is not None and row.stored.exists()
-            if row.left_out or raw[PAYLOAD] is None or raw[SIZE] > self._small:
+            if row.left_out or raw[PAYLOAD] is None or raw[SIZE] > self._small_bytes:
                 contents[row.sort_key] = self._content(raw, row.left_out)
                 raw[PAYLOAD] = None
             raws.append((*raw, *row.sort_key))
         return raws, contents
 
     @cached_property
-    def _has_backfill(self) -> bool:
-        """Whether the table had rows at the slot's start. A new slot ends this session."""
+    def _may_repeat_backfill(self) -> bool:
+        """Whether a logged row can be an event that the table already had at the slot's start.
+
+        That needs the application's own sequence numbers. A new slot ends this session, so the
+        answer cannot change.
+        """
+        if self._table.is_outbox_from_log:
+            return False
         return bool(self._database.execute("has_backfill").fetchall())
 
     def _without_backfill(self, events: list[JournalRow]) -> list[JournalRow]:
@@ -205,18 +224,20 @@ class WalRowConverter:
         return [event for number, event in enumerate(events, start=1) if number not in listed]
 
     def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
+        """Measure a large event. `left_out` has the sizes of values that were too long to keep."""
         strings = [raw[index] for index in TEXTS]
-        sizes = (left_out[name] for name in self._payloads if name in left_out)
-        payload_bytes = next(sizes, len(raw[PAYLOAD] or b""))
-        metadata_bytes = sum(len(s.encode() if isinstance(s, str) else s) for s in strings if s)
-        metadata_bytes += sum(
-            size
-            for name, size in left_out.items()
-            if name not in self._payloads or name == self._tags  # then the tags are unknown
-        )
+        withheld_payloads = (left_out[name] for name in self._payload_columns if name in left_out)
+        payload_bytes = next(withheld_payloads, len(raw[PAYLOAD] or b""))
+        encoded = (text.encode() if isinstance(text, str) else text for text in strings if text)
+        metadata_bytes = sum(map(len, encoded))
+        for name, size in left_out.items():
+            # If the tags are a path into a withheld payload, they are unknown too.
+            if name not in self._payload_columns or name == self._tag_column:
+                metadata_bytes += size
         return Content(payload_bytes, metadata_bytes, raw[PAYLOAD], *strings)
 
     def _select(self, name: str, alike: Sequence[WalRow]) -> list[RawRow]:
+        """Run a statement of `wal.sql` on the rows; each result ends with its row's number."""
         types = alike[0].types
         if isinstance(types, str):
             raise self._unreadable(types)

@@ -81,7 +81,10 @@ class WalReader:
         self._keys_only = keys_only
         self._stream: WalStream | None = None
         self._end = (0, 0)  # the fields of a `WalPosition`, which is slow to create
-        self._commit = self._row_in_transaction = self._committed_ms = 0
+        # The transaction that is being received:
+        self._commit_lsn = 0
+        self._committed_ms = 0
+        self._row_in_transaction = 0
         self._buffer: list[WalRow] = []
         self._stopped = Event()
 
@@ -102,14 +105,16 @@ class WalReader:
         self.close()
         self._stopped.clear()
         self._stream = self._open(min(earlier, position.lsn))
-        self._end, passed = (position.lsn, position.rows), list[WalRow]()
-        target = position.lsn + (position.rows > 0)
+        self._end = (position.lsn, position.rows)
+        passed: list[WalRow] = []
+        # A position inside a transaction is not reached by that transaction's Begin.
+        target = position.lsn + 1 if position.rows else position.lsn
         reached = False
         while not reached:
             message = self._next(self._stream)
             match message:
                 case Insert() if is_transactional(message):
-                    sort_key = self._commit, self._row_in_transaction + 1
+                    sort_key = self._commit_lsn, self._row_in_transaction + 1
                     if position.took(sort_key):
                         self._row_in_transaction += 1
                         if row := self._decoder.decode(sort_key, message, keys_only=keys_only):
@@ -131,6 +136,7 @@ class WalReader:
         self._stream.reply(self._end[0])
         self._collect(self._stream, until)
         sizes = list(accumulate([row.size for row in self._buffer[: self._limits.max_rows]]))
+        # A row that alone exceeds the limit gets a page of its own.
         count = max(1, bisect_right(sizes, self._limits.max_bytes))
         found, self._buffer = self._buffer[:count], self._buffer[count:]
         if self._buffer:
@@ -147,20 +153,24 @@ class WalReader:
             has_changed: ends the wait. The log omits a change of the tables, but its end moves.
                 So this is asked after other transactions, at most once in `period_s`.
         """
-        stream, asked_end, asked_at = self._stream, self._end, time.monotonic()
+        stream = self._stream
+        asked_end, asked_at = self._end, time.monotonic()
         deadline = asked_at + limit_s
         while stream is not None and not self._buffer:
-            due = deadline if self._end == asked_end else min(deadline, asked_at + period_s)
+            has_log_moved = self._end != asked_end
+            due = min(deadline, asked_at + period_s) if has_log_moved else deadline
             left_s = due - time.monotonic()
-            if left_s <= 0 or (message := stream.next(left_s, wakeup)) is None:
+            message = stream.next(left_s, wakeup) if left_s > 0 else None
+            if message is None:
                 asked_end, asked_at = self._end, time.monotonic()
-                if not due <= asked_at < deadline or has_changed():
+                was_woken = asked_at < due
+                if was_woken or asked_at >= deadline or has_changed():
                     return None
             elif type(message) is Insert:
                 self._add(message)
             else:
                 self._take(stream, message)
-        return self._commit + 1
+        return self._commit_lsn + 1
 
     def confirm(self, lsn: int) -> None:
         """Advance the stream's copy of the slot; only to what `FlushLimit` has just allowed."""
@@ -180,11 +190,12 @@ class WalReader:
             self._stream.close()
         self._stream = None
         self._buffer.clear()
-        self._commit = self._row_in_transaction = 0
+        self._commit_lsn = self._row_in_transaction = 0
 
     def _collect(self, stream: WalStream, until: int) -> None:
         """Buffer rows until a page is full, `until` is reached, or the time is up."""
-        began, forced = time.monotonic(), False
+        began = time.monotonic()
+        has_forced_flush = False
         buffer, max_rows = self._buffer, self._limits.max_rows
         room = self._limits.max_bytes - sum(row.size for row in buffer)
         while room >= 0 and len(buffer) <= max_rows:
@@ -195,16 +206,19 @@ class WalReader:
                 continue
             if message is not None:
                 self._take(stream, message)
-                if time.monotonic() > began + READ_S and (not buffer or type(message) is Insert):
-                    return  # other tables' rows are sent too, and before version 15 empty commits
+                # The server also sends other tables' rows, and before version 15 empty commits.
+                # A flood of either must not keep the call from returning.
+                is_other_traffic = not buffer or type(message) is Insert
+                if is_other_traffic and time.monotonic() > began + READ_S:
+                    return
                 continue
             reached = self._end[0] >= until
             if reached or time.monotonic() >= began + (HELD_S if buffer else READ_S):
                 return
             self._require_not_stopped()
-            if not forced:  # the last WAL record before that LSN may be only partly flushed
+            if not has_forced_flush:  # the last WAL record before `until` may be partly flushed
                 self._make_durable()
-                forced = True
+                has_forced_flush = True
             stream.request_reply(self._end[0])
 
     def _await(self, stream: WalStream, until: int) -> Message | None:
@@ -216,6 +230,7 @@ class WalReader:
         return stream.next(SILENCE_S)
 
     def _next(self, stream: WalStream) -> Message:
+        """Wait for a message while seeking, and note its position."""
         while True:
             self._require_not_stopped()
             message = stream.next(SILENCE_S)
@@ -227,12 +242,11 @@ class WalReader:
             return message
 
     def _take(self, stream: WalStream, message: Message) -> None:
+        """Note what a message says about the position and the tables; ignore a row."""
         if type(message) is Begin:
-            self._commit, self._row_in_transaction, self._committed_ms = (
-                message.lsn,
-                0,
-                message.time_ms,
-            )
+            self._commit_lsn = message.lsn
+            self._committed_ms = message.time_ms
+            self._row_in_transaction = 0
         elif type(message) is Commit:
             self._reach((message.lsn, 0))
         elif type(message) is Keepalive:
@@ -243,9 +257,10 @@ class WalReader:
 
     def _add(self, row: Insert) -> WalRow | None:
         """Count the next row of the transaction, and buffer it if it is the journal's."""
+        # A logical message outside a transaction arrives as an Insert too, but has no place in one.
         counts = row.relation != MESSAGES or is_transactional(row)
         self._row_in_transaction += counts
-        sort_key = self._commit, self._row_in_transaction
+        sort_key = self._commit_lsn, self._row_in_transaction
         logged = self._decoder.decode(sort_key, row, keys_only=self._keys_only)
         if logged is not None:
             logged.committed_ms = self._committed_ms
