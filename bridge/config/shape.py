@@ -177,7 +177,8 @@ def name_violations(value: Parts, headers: Parts) -> Iterator[Violation]:
             yield ("value", name), "is also the object of other members"
         elif MERGED in path[:-1]:
             yield ("value", name), f"{MERGED} must be the last name"
-    for name in [name for name, path in paths.items() if path[-1] == MERGED][1:]:
+    merged = [name for name, path in paths.items() if path[-1] == MERGED]
+    for name in merged[1:]:
         yield ("value", name), "merges the payload a second time"
     for name in headers:
         is_needed = name.lower() == "ce_tags" or name.lower().startswith("bridge_")

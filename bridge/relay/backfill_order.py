@@ -73,6 +73,7 @@ def keys_in_doubt(
     recent_since_ms = 0
     for row in rows:
         order = OrderFacts(time_ms=row.timestamp_ms) if has_times else OrderFacts()
+        # Two generations of keys bound the memory: a row from before `older` is clearly earlier.
         if has_times and row.timestamp_ms > recent_since_ms + CLOSE_MS:
             older, recent, recent_since_ms = recent, {}, row.timestamp_ms
         for topic in filter(names.is_compacted, names.of_tags(row.tags)):
@@ -97,10 +98,12 @@ def _listed_rows(reader: JournalReader) -> Iterator[JournalRow]:
 
 def _copied_rows(reader: JournalReader, last_number: int) -> Iterator[JournalRow]:
     """Yield the rows that `bridge init` has numbered for the trigger."""
-    position, is_done = reader.attach(None).position, not last_number
+    position = reader.attach(None).position
+    is_done = not last_number
     while not is_done:
         page = reader.read(position, settle=False)
         rows = [row for row in page.rows if row.sequence_nr <= last_number]
         yield from rows
         is_past = len(rows) < len(page.rows) and not isinstance(page.window, BackfillPosition)
-        position, is_done = page.end, is_past or page.drained or page.stalled is not None
+        is_done = is_past or page.drained or page.stalled is not None
+        position = page.end

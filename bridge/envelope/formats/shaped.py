@@ -135,7 +135,8 @@ class ShapedFormat(RecordFormat):
             # The header describes the value, so the wrapping keeps the payload's media type.
             raw_headers = [header for header in raw_headers if header[0] != CONTENT_TYPE_HEADER]
             raw_headers.append((CONTENT_TYPE_HEADER, _JSON))
-            wrapping = wrapping and f"{wrapping},{row.content_type or ''}"
+            if wrapping:
+                wrapping += f",{row.content_type or ''}"
         headers = self._with_placed(values, raw_headers)
         if wrapping:
             headers.append((WRAPPING_HEADER, wrapping))
@@ -171,11 +172,14 @@ class _ValueWriter:
         self._shape = shape
         embeddings = {path: _embedding(path, part) for path, part in shape.members.items()}
         with_payload = [path for path, embedding in embeddings.items() if embedding]
+        # A projection reads the payload back from the first of these. `MERGED` must be that one,
+        # because no `PartWriter` can write it.
         with_payload.sort(key=lambda path: path[-1] != MERGED)
         self._payload_at = with_payload[0] if with_payload else None
         self._embedding = embeddings[with_payload[0]] if with_payload else None
         self._members = list(self._members_below(()))
         omits = any(part.omit_null for part in shape.members.values())
+        # Then all values have the same text around their parts, and a block is written by columns.
         self._has_fixed_members = self._embedding == "json" and not omits
 
     def write(self, values: SourceValues) -> tuple[bytes, str | None]:
@@ -272,7 +276,8 @@ def _merged_object(texts: dict[str, str], values: SourceValues) -> str:
     payload_text = (values.text(None) or "").strip(_BLANK)
     if repeated := (texts.keys() - {MERGED}) & payload.keys():
         named = {name: texts.pop(name) for name in repeated}
-        members = (named.get(name) or json_text({name: payload[name]})[1:-1] for name in payload)
+        own = {name: json_text({name: value})[1:-1] for name, value in payload.items()}
+        members = (named.get(name) or own[name] for name in payload)
         payload_text = "{" + ",".join(members) + "}"
     if not payload:
         del texts[MERGED]
@@ -321,4 +326,6 @@ def decode_shaped(value: bytes, headers: Mapping[str, str]) -> Payload:
         data = str(json.loads(data)).encode()
     elif embedding == "base64":
         data = b64decode(data[1:-1], validate=True)
-    return Payload(data, (own_type[0] or None) if own_type else _JSON)
+    if not own_type:
+        return Payload(data, _JSON)
+    return Payload(data, own_type[0] or None)

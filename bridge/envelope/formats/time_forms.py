@@ -59,12 +59,14 @@ class TimeForm:
         fraction = _fraction(f"{fraction_ns:09}", self.digits)
         if self.style == "epoch_s":
             return f"{seconds}{fraction}"
-        return fraction.join(self._around_fraction(seconds))
+        clock, suffix = self._around_fraction(seconds)
+        return clock + fraction + suffix
 
     def rewrite_all(self, texts: Iterable[str]) -> list[str]:
         """Return `write` of `read_time_ns` for each text, and raise as they do."""
         whole_seconds: dict[tuple[str, str], tuple[str, str]] = {}
-        digits, is_number, found = self.digits, self.is_number, []
+        digits, is_number = self.digits, self.is_number
+        found: list[str] = []
         for text in texts:
             if is_number or not (calendar := _CALENDAR_TEXT.fullmatch(text)):
                 found.append(self.write(read_time_ns(text, self.local_zone)))
@@ -74,7 +76,8 @@ class TimeForm:
             if (second := whole_seconds.get((clock, offset))) is None:
                 seconds = _seconds(clock + offset, self.local_zone)
                 second = whole_seconds[clock, offset] = self._around_fraction(seconds)
-            found.append(second[0] + _fraction(fraction.ljust(9, "0"), digits) + second[1])
+            before, after = second
+            found.append(before + _fraction(fraction.ljust(9, "0"), digits) + after)
         return found
 
     def _around_fraction(self, seconds: int) -> tuple[str, str]:

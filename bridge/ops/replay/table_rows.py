@@ -176,7 +176,8 @@ class TableRows(EventNumbers):
         has_topic = self._names.routes(row.tags)
         is_selected = self._selection.matches(row) and has_topic
         is_left_to_trigger = not (self._reads_log or is_marked)
-        self.rewritten += is_left_to_trigger and is_rewritten
+        if is_left_to_trigger and is_rewritten:
+            self.rewritten += 1
         reason = None
         if is_left_to_trigger and not is_rewritten:
             reason = "read_elsewhere"
@@ -219,7 +220,9 @@ class TableRows(EventNumbers):
 
         Kafka deletes a key's older records first, but only within one topic.
         """
-        for other in () if row.is_marked else relayed:
+        if row.is_marked:  # the poller had sent it before the relay started
+            return True
+        for other in relayed:
             answer = self._is_later(row, other)
             if answer is Answer.YES or (answer is Answer.UNKNOWN and row.tags != other.tags):
                 return False

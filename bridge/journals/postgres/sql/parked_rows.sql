@@ -24,6 +24,6 @@ FROM (SELECT number, printed, sum(size) OVER (ORDER BY number ROWS UNBOUNDED PRE
             JOIN {before} AS noted ON noted.persistence_id = encode({event_key}, 'hex')
             WHERE {wanted} AND noted.app = {app} AND noted.journal = {journal}
               AND noted.first_nr = ANY ({numbers}::bigint[])) AS listed,
-           LATERAL (SELECT sum(octet_length(one)) FROM unnest(printed) AS one) AS whole (size)
+           LATERAL (SELECT sum(octet_length(item)) FROM unnest(printed) AS item) AS whole (size)
      ) AS sized
 WHERE total <= {max_bytes}

@@ -51,12 +51,14 @@ _ANY_TIME = -1
 
 _SUMMARIES = (
     "CREATE INDEX rows_by_content ON rows (topic, content)",
-    # Only a row with a content of its own is certain to have its own record.
+    # An anchor ties a record to a position in the table. Only a row with a content of its own is
+    # certain to have its own record.
     """
     CREATE TABLE anchors AS SELECT record, position FROM rows WHERE content IS NOT NULL
     GROUP BY topic, content HAVING count(*) = 1
     """,
     "CREATE INDEX anchors_by_record ON anchors (record)",
+    # Strays equal no row; see `Stray`. The next anchor in their partition bounds their position.
     """
     CREATE TABLE strays AS
     SELECT topic, key, count(*) AS records, max(sent) AS sent,
@@ -131,7 +133,8 @@ class PollerIndex(TempDatabase):
     def add_row(self, row: PolledRow, content: ContentDigests | None) -> None:
         """Store a row, and give it a record. `content` is None if the relay would publish none."""
         match = self._take_record(row, content) if content else (None, None, None)
-        self._rows(_ADD_ROW, (*row[:-1], *row.order, *match))
+        *own_fields, order = row
+        self._rows(_ADD_ROW, (*own_fields, *order, *match))
 
     def has_records(self) -> bool:
         """Return whether any record was added."""
@@ -178,9 +181,14 @@ class PollerIndex(TempDatabase):
             ]
             strays = [Stray(*stray) for stray in self._rows(_STRAYS, (row.topic, row.key))]
             history = self._history(row) if row.topic in compacted else None
-            is_repeated = content is not None
             found = RowEvidence(
-                False, sent_ms, is_repeated, last_position, possible, strays, history
+                has_record=False,
+                sent_ms=sent_ms,
+                is_repeated=content is not None,
+                last_position=last_position,
+                truncated=possible,
+                strays=strays,
+                history=history,
             )
             yield row, found
 

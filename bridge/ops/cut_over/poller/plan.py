@@ -202,8 +202,9 @@ class PollerPlan:
         """Count the rows, and yield those that are not to be published."""
         context, choices = self._context, self._choices
         compacted = set(filter(context.names.is_compacted, self.row_topics))
-        has_backfill = choices.backfill
-        doubtful = doubtful_backfill_keys(context.config, context.name) if has_backfill else set()
+        doubtful: Collection[tuple[str, str]] = ()
+        if choices.backfill:
+            doubtful = doubtful_backfill_keys(context.config, context.name)
         for row, evidence in index.evidence(self._truncated(), compacted):
             # In a compacted topic, even another service's record may be a key's newer state.
             ignores_strays = choices.accept_differences and row.topic not in compacted
@@ -214,9 +215,13 @@ class PollerPlan:
             self.report.add(verdict, row)
             if verdict is RowVerdict.UNKNOWN and evidence.history is None:
                 self._likely_waiting += follows_sent_rows(row, evidence)
-            is_due = choices.if_unknown != "skip" if verdict.is_unknown else verdict in _UNSENT
-            if not is_due and verdict is not RowVerdict.RESUMED:
+            if self._is_left_to_poller(verdict):
                 yield row
+
+    def _is_left_to_poller(self, verdict: RowVerdict) -> bool:
+        if verdict.is_unknown:
+            return self._choices.if_unknown == "skip"
+        return verdict not in (*_UNSENT, RowVerdict.RESUMED)
 
     def _overruled(
         self, verdict: RowVerdict, row: PolledRow, doubtful: Collection[tuple[str, str]]
@@ -239,6 +244,7 @@ class PollerPlan:
             self._skipped_topics.add(row.topic)
 
     def _truncated(self) -> Mapping[PartitionId, int | None]:
+        """Return the argument `truncated` of `PollerIndex.evidence`."""
         now_ms = time.time_ns() // 1_000_000
         found = {}
         for at, (begin, _) in self._spans.items():

@@ -61,7 +61,7 @@ class ContentLearner:
         hits = {}
         for source in dict.fromkeys([self._layout.payload, *inner]):
             texts = (canonical_json(parsed(text_at(pair.row, source))) for pair in self._pairs)
-            hits[source] = sum(map(str.__eq__, texts, wanted))
+            hits[source] = sum(text == value for text, value in zip(texts, wanted, strict=True))
         best = max(hits, key=hits.__getitem__)
         if hits[best] == len(wanted):
             return proved(best, len(wanted))
@@ -82,6 +82,7 @@ class ContentLearner:
         return guess or self._without_source(name, found, is_member=False)
 
     def _embeds_payload(self) -> bool:
+        """Return whether a member of the first value is the whole payload, maybe as a string."""
         payload = canonical_json(self._payloads[0])
         members = (value for path, value in members_of(self._documents[0]) if path)
         inner = (parsed(value) if type(value) is str else value for value in members)
@@ -158,7 +159,8 @@ class ContentLearner:
         keys = {"from": EVENT_TIME, **forms[0]}
         stamps_ns = ((pair.record.timestamp_ms or 0) * _MS_NS for pair in self._pairs)
         times_ns = (time_ns(text, zone) or 0 for text in texts)
-        if max(map(abs, map(int.__sub__, times_ns, stamps_ns))) <= _SENDING_NS:
+        distances_ns = (abs(time - stamp) for time, stamp in zip(times_ns, stamps_ns, strict=True))
+        if max(distances_ns) <= _SENDING_NS:
             return Guess(keys, "the poller's time of sending; bridge sends the event's own time")
         if len(set(texts)) == 1:  # a constant that only looks like a time
             return None
@@ -180,6 +182,7 @@ class ContentLearner:
 
 
 def _random_id(name: str, present: Sequence[Any]) -> Guess | None:
+    """Explain a part that differs in each record, and that no column has, as a made-up id."""
     if not all(type(value) is str for value in present) or len(set(present)) < len(present):
         return None
     is_named = bool(_EVENT_ID_NAME.fullmatch(re.sub("[^a-z]", "", name.lower())))

@@ -179,7 +179,8 @@ class _Learner:
             guess = content.header(name)
             if is_trace_header(name) and not (guess and guess.proved):
                 # The poller puts in its own span, and bridge sends the stored one.
-                traces += [] if name in stored_traces else [name]
+                if name not in stored_traces:
+                    traces.append(name)
             elif guess and self._may_place(name, guess):
                 headers[name] = guess
             else:

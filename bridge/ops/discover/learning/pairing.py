@@ -48,6 +48,8 @@ class Pair(NamedTuple):
 
 
 class _RowFacts(NamedTuple):
+    """The facts of a row; the `identifying` ones are long and unique, so one of them is enough."""
+
     everything: set[_Fact]
     payload: set[_Fact]
     identifying: set[_Fact]
@@ -88,11 +90,12 @@ class RowIndex:
             facts = set(_named_facts(parsed(row[name])))
             everything |= facts | _without_names(facts)
             if {name} in self._table.unique:
-                identifying |= {fact for fact in facts if len(fact[1]) >= _LONG}
+                identifying |= set(filter(_is_long, facts))
         if isinstance(data := row.get(self._payload or ""), bytes):  # JSON has bytes in Base64
             encoded = ("", base64_text(data) or "")
             everything.add(encoded)
-            identifying |= {encoded} if len(encoded[1]) >= _LONG else set()
+            if _is_long(encoded):
+                identifying.add(encoded)
         document = parsed(text_at(row, self._payload))
         return _RowFacts(everything, set(_named_facts(document)), identifying)
 
@@ -109,11 +112,12 @@ class RowIndex:
             shared = self._facts[number].everything & everything
             if self._is_match(self._facts[number], in_value, shared):
                 matches.append((len(shared), number, shared))
-        matches.sort(reverse=True)
-        if not matches or (matches[1:] and matches[0][0] == matches[1][0]):
+        if not matches:
             return None
-        count, number, shared = matches[0]
-        is_distinctive = any(len(fact[1]) >= _LONG and self._is_unique(fact) for fact in shared)
+        (count, number, shared), *rivals = sorted(matches, reverse=True)
+        if any(rival_count == count for rival_count, _, _ in rivals):
+            return None
+        is_distinctive = any(_is_long(fact) and self._is_unique(fact) for fact in shared)
         is_whole = self._facts[number].payload <= shared and len(_without_names(shared)) > 1
         return count, Pair(self._table.rows[number], record, number, is_distinctive, is_whole)
 
@@ -134,6 +138,11 @@ def _named_facts(document: Any) -> Iterator[_Fact]:
         is_object = isinstance(value, dict) or (type(value) is str and _holds_object(value))
         if value is not None and not is_object:
             yield path[-1] if path else "", plain(value)
+
+
+def _is_long(fact: _Fact) -> bool:
+    _, text = fact
+    return len(text) >= _LONG
 
 
 def _holds_object(text: str) -> bool:

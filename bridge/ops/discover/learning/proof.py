@@ -50,7 +50,7 @@ def prove(config: Config, journal: str, evidence: Evidence) -> list[TopicProof]:
         record = pair.record
         found = next(_differences(record, encoded, content), None)
         place = f"at offset {record.offset} of partition {record.partition}"
-        differences[record.topic].append(found and f"{place}, {found}")
+        differences[record.topic].append(f"{place}, {found}" if found else None)
     return [
         TopicProof(
             topic,

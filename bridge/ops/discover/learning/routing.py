@@ -60,7 +60,8 @@ def _topic_maps(evidence: Evidence, layout: Layout) -> Iterator[tuple[str, dict[
         found = {value: min(names) for value, names in topics.items() if value and len(names) == 1}
         # A column with another value in each row, such as an id, decides nothing.
         is_rule = source in known or 2 * len(found) <= len(pairs) or _template(found) == "{tag}"
-        if len(found) == len(topics) <= _MAX_MAP and is_rule:
+        has_one_topic_each = len(found) == len(topics)
+        if has_one_topic_each and is_rule and len(topics) <= _MAX_MAP:
             yield source, found
 
 
@@ -68,6 +69,7 @@ def _template(topics: Mapping[str, str]) -> str | None:
     """Return `topics.name` if each topic is its value with the same words around it."""
     templates: set[str] | None = None
     for value, topic in topics.items():
+        # The value must stand alone between separators: `order` is not in `orders`.
         word = f"(?<![^{_SEPARATORS}]){re.escape(value)}(?![^{_SEPARATORS}])"
         places = re.finditer(word, topic) if escape_tag(value) == value else ()
         own = {f"{topic[: at.start()]}{{tag}}{topic[at.end() :]}" for at in places}
@@ -156,7 +158,8 @@ def partitioner_guess(evidence: Evidence) -> Guess | None:
         return Guess(fitting[0], f"too few keys to rule out {listed(fitting[1:])}", unsure=True)
     if fitting:
         return proved(fitting[0], len(records))
-    if len(places) > len({(topic, key) for topic, key, _ in places}):
+    keys = {(topic, key) for topic, key, _ in places}
+    if len(places) > len(keys):
         reason = "the poller has put a key in several partitions, so none can be continued"
         return Guess("murmur2", reason, unsure=True)
     return None

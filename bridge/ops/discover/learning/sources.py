@@ -4,6 +4,7 @@ Each candidate is tried with the relay's own `PartWriter`, so a source that is f
 same text in the relay.
 """
 
+import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
@@ -40,6 +41,8 @@ _SHORT: Final = 4
 """A column that always has the same short value, such as 1, equals many constants."""
 
 _MISFIT: Final = "\0"
+"""The text for a row that does not fit a form. It equals no value of a record."""
+
 _CASTS: Final = ("text", "number", "boolean", "json")
 _FLAGS: Final = {"true": "1", "false": "0"}
 
@@ -131,7 +134,8 @@ class SourceFinder:
         """Return each source that gives most of the values, in its best form."""
         expected = [_expected_text(value, is_member=is_member) for value in found]
         present = [number for number, text in enumerate(expected) if text is not None]
-        witnesses = present[:: -(-len(present) // _WITNESSES) or 1]
+        spacing = max(1, math.ceil(len(present) / _WITNESSES))
+        witnesses = present[::spacing]
         texts = [found[number] for number in present]
         are_strings = all(isinstance(text, str) for text in texts)
         forms = time_forms(texts, self._layout.timezone) if are_strings else []
@@ -162,7 +166,9 @@ class SourceFinder:
             yield from ({"from": source, "as": cast} for cast in _CASTS)
         if type(value) is str:
             yield {"from": self._layout.payload, "as": "base64"}
-        for source, own in self._sources(pair_number).items() if forms else ():
+        if not forms:
+            return
+        for source, own in self._sources(pair_number).items():
             if time_ns(own) is not None:
                 yield from ({"from": source, **form} for form in forms)
 
@@ -191,6 +197,7 @@ class SourceFinder:
         return not name or len(constant) >= _SHORT or _is_alike(name, candidate.source)
 
     def _rank(self, name: str, candidate: _Candidate) -> tuple[int, bool, bool, bool, int]:
+        """Return a sort key that puts the likeliest source first."""
         column, members = reference(candidate.source)
         is_unknown = candidate.source not in self._layout.references
         is_changing = column in self._changing

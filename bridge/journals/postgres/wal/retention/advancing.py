@@ -106,9 +106,8 @@ class WalRetention(LazyConnection[Connection[TupleRow]]):
             return
         self._let_go()
         database, status = self._query_slot()
-        if (
-            status.active and self._takes_over
-        ):  # only once, in case this relay has been replaced too
+        # The former holder is ended only once, in case this relay has been replaced too.
+        if status.active and self._takes_over:
             with self._errors():
                 end_holder(self._connected(), database.slot)
             status = self._when_free()
