@@ -39,8 +39,9 @@ def cursors() -> None:
 def show(state: CliState, journal: str | None, as_json: bool) -> None:
     """Print the last committed cursor of each shard."""
     from bridge.ops.context import JournalContext
-    from bridge.ops.cursors.show import backfills_by_id, cursor_json, cursor_lines
+    from bridge.ops.cursors.show import cursor_json, cursor_lines
     from bridge.ops.text import printable
+    from bridge.relay.position_text import backfills_by_id
 
     found = {n: JournalContext(state.config, n).cursors() for n in state.journals(journal)}
     if as_json:

@@ -42,6 +42,7 @@ from bridge.kafka.state.event_copies import KafkaEventCopies
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.relay.clean_up_proof import FilterRecorder, can_be_cleaned
 from bridge.relay.outages import OutageClassifier
+from bridge.relay.position_text import backfills_by_id
 from bridge.relay.process.instance import Gate
 from bridge.relay.process.standby import ShardClients, Standby
 from bridge.relay.shard.bounded_journal import BoundedJournal
@@ -275,7 +276,17 @@ class KafkaShardFactory:
             config.journals[journal].connection_url,
             settings.start_limit_ms if self._role.until_caught_up else math.inf,
         )
-        driver = RelayDriver(machine, reader, publisher, runtime, shard, self._observer, outages)
+        by_id = backfills_by_id(self._config.journals[self._journal])
+        driver = RelayDriver(
+            machine,
+            reader,
+            publisher,
+            runtime,
+            shard,
+            self._observer,
+            outages,
+            backfills_by_id=by_id,
+        )
         self._drivers[shard] = driver
         return driver
 

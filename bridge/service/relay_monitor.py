@@ -21,6 +21,7 @@ from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.ops.audit.losses import losses_json
 from bridge.ops.status.slot import switchover_json, worst_by_standby
+from bridge.relay.position_text import backfills_by_id, position_text
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.observer import InstanceReport
 from bridge.service.health import Health, HealthLog, ProcessState, error_json
@@ -68,6 +69,7 @@ class RelayMonitor:
         self._process = process
         config, self._journal = process.config, process.journal
         self._shards = range(config.relay.shards)
+        self._backfills_by_id = backfills_by_id(config.journals[self._journal])
         self.registry = new_registry(self._gauges)
         self.activity = RelayActivity(self._journal, config.relay.shards, self.registry)
         self._log = HealthLog()
@@ -157,7 +159,8 @@ class RelayMonitor:
             if members is None
             else [{"owner": member.owner, "shards": list(member.shards)} for member in members],
             "shards": [
-                _shard_json(shard, led.get(shard), lags.get(shard)) for shard in self._shards
+                _shard_json(shard, led.get(shard), lags.get(shard), by_id=self._backfills_by_id)
+                for shard in self._shards
             ],
             "blockers": None if blockers is None else [asdict(blocker) for blocker in blockers],
             "retained_bytes": journal.kept_log.bytes if journal and journal.kept_log else None,
@@ -331,11 +334,13 @@ class RelayMonitor:
         self._group = None
 
 
-def _shard_json(shard: int, last: LastCommit | None, lag: MeasuredLag | None) -> dict[str, Any]:
+def _shard_json(
+    shard: int, last: LastCommit | None, lag: MeasuredLag | None, *, by_id: bool
+) -> dict[str, Any]:
     return {
         "shard": shard,
         "leader": last is not None,
-        "position": last and str(last.cursor.position),
+        "position": last and position_text(last.cursor.position, by_id=by_id),
         "rows": last and last.cursor.rows,
         "committed_at_ms": last and last.cursor.committed_at_ms,
         "watermark_ms": last and _watermark_ms(last.cursor),

@@ -5,23 +5,20 @@ from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from bridge.config import Journal
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity, furthest_behind
-from bridge.core.model.positions import BackfillPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.kafka.admin.topic_identity import require_empty_topics
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.context import JournalContext
+from bridge.relay.position_text import position_text
 from bridge.relay.process.takeover_check import confirmed_mismatch
 from bridge.relay.take_over import TakeOver
 
 __all__ = [
-    "backfills_by_id",
     "cursor_json",
     "cursor_lines",
     "identity_mismatch",
-    "position_text",
     "read_cursors_or_fail",
     "slowest_cursor",
 ]
@@ -95,20 +92,6 @@ def _routing_json(routing: Routing) -> dict[str, Any]:
         "columns": routing.columns,
         "format": routing.format,
     }
-
-
-def backfills_by_id(journal: Journal) -> bool:
-    """Return whether ``columns.id`` takes the place of the time in the backfill's order."""
-    layout = journal.effective_layout
-    return layout.id is not None and (
-        layout.sequence_nr is None or journal.database == "postgresql"
-    )
-
-
-def position_text(position: Position, *, by_id: bool) -> str:
-    """Format a position for the terminal; `by_id` is the result of `backfills_by_id`."""
-    is_by_id = by_id and isinstance(position, BackfillPosition) and not position.by_entity
-    return str(position).replace("by time", "by id", 1) if is_by_id else str(position)
 
 
 def cursor_lines(found: CommittedCursor, *, by_id: bool = False) -> Iterator[tuple[str, str]]:

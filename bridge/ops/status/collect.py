@@ -34,7 +34,6 @@ from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.audit.losses import losses_in_database, open_losses
 from bridge.ops.context import JournalContext
 from bridge.ops.cursors.show import (
-    backfills_by_id,
     identity_mismatch,
     read_cursors_or_fail,
     slowest_cursor,
@@ -45,6 +44,7 @@ from bridge.ops.status.clean_up import clean_up_report
 from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.slot import retained_wal_problems
+from bridge.relay.position_text import backfills_by_id
 
 __all__ = ["JournalStatus", "collect_status", "open_journal_health", "unpublished_rows"]
 

@@ -9,7 +9,7 @@ from bridge.core.model.positions import GapsPosition
 from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.ops.audit.losses import describe_loss, loss_hint, losses_json
-from bridge.ops.cursors.show import cursor_json, cursor_lines, position_text
+from bridge.ops.cursors.show import cursor_json, cursor_lines
 from bridge.ops.dlq.listing import ParkedSummary
 from bridge.ops.status.bypassed import BYPASSED_LIMIT
 from bridge.ops.status.clean_up import clean_up_text
@@ -17,6 +17,7 @@ from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
 from bridge.ops.status.slot import retained_wal_text, switchover_json, switchover_text
 from bridge.ops.text import age, at_least, printable
+from bridge.relay.position_text import position_text
 
 __all__ = ["status_json", "status_text"]
 

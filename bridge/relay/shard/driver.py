@@ -37,6 +37,7 @@ from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
 from bridge.logs.losses import recording_losses, report_loss
 from bridge.relay.outages import OutageClassifier
+from bridge.relay.position_text import position_text
 from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
@@ -68,6 +69,7 @@ class RelayDriver:
     Args:
         runtime: provides the state machine's clock.
         shard: the shard number, for logs and the observer.
+        backfills_by_id: see `position_text`.
 
     Attributes:
         report: the current state; replaced atomically, so any thread may read it.
@@ -84,7 +86,10 @@ class RelayDriver:
         shard: int = 0,
         observer: ShardObserver | None = None,
         outages: OutageClassifier | None = None,
+        *,
+        backfills_by_id: bool = False,
     ) -> None:
+        self._backfills_by_id = backfills_by_id
         self._outages = outages or OutageClassifier()
         self._failing_since_ms: float | None = None
         self._shard = shard
@@ -245,7 +250,8 @@ class RelayDriver:
             case _, CursorRead(cursor):
                 self._timeline = cursor.identity.timeline if cursor else None
             case _, Attached():
-                self._log.info("attached", position=str(outcome.position))
+                position = position_text(outcome.position, by_id=self._backfills_by_id)
+                self._log.info("attached", position=position)
             case Publish(), Published():
                 self._commit_requested = False
                 self._observer.committed(self._commit_of(effect, outcome, took_ms))

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.core.model.positions import BackfillPosition
-from bridge.ops.cursors.show import position_text
+from bridge.relay.position_text import position_text
 
 
 @pytest.mark.parametrize(
