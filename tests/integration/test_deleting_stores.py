@@ -3,41 +3,12 @@
 import pytest
 from ruamel.yaml import YAML
 
-from tests.hostile.consumer import TopicReader
-from tests.hostile.relays import Bridge, write_config
+from tests.integration.store_stage import StoreStage
 from tests.journals.dynamodb.subject import ActorTsSubject as DynamodbJournal
 from tests.journals.dynamodb.subject import UninstalledSubject
 from tests.journals.mongodb.subject import ActorTsSubject
 
 pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
-
-
-class _Shop:
-    def __init__(self, journal, kafka, app, folder, shards=1, **keys):
-        self.journal, self.app, self.servers = journal, app, kafka.bootstrap_servers
-        path = folder / "bridge.yaml"
-        watermark = {"eventual_consistency_delay_ms": 100}
-        section = {"url": journal.url, "layout": "actor-ts", "watermark": watermark, **keys}
-        more = {"relay": {"shards": shards}}
-        write_config(
-            path, app=app, bootstrap_servers=self.servers, journal=section, partitions=2, more=more
-        )
-        self.bridge = Bridge(path, folder / "relay.log")
-
-    def write(self, pid, first, last):
-        self.journal.commit(*((pid, number) for number in range(first, last + 1)))
-
-    def drain(self):
-        ended = self.bridge.end_of_run("relay", "--until-caught-up", timeout_s=120)
-        assert ended.code == 0, ended
-        return ended.err
-
-    def status(self):
-        return self.bridge.end_of_call("status", "--json").json["journals"][0]
-
-    def published(self):
-        records = TopicReader(self.servers, f"{self.app}.").read()
-        return sorted((r.key.decode(), int(dict(r.headers)["ce_sequence"])) for r in records)
 
 
 @pytest.fixture
@@ -59,7 +30,7 @@ def _dump_and_load(database, *left_out):
 
 
 def test_only_what_is_deleted_unread_since_init_is_a_loss(journal, kafka, app, tmp_path):
-    shop = _Shop(journal, kafka, app, tmp_path, ordering="watermark")
+    shop = StoreStage(journal, kafka, app, tmp_path, ordering="watermark")
     shop.write("old", 1, 4)
     journal.compact("old", 3)
     shop.bridge.call("init")
@@ -86,12 +57,12 @@ def test_only_what_is_deleted_unread_since_init_is_a_loss(journal, kafka, app, t
 def test_check_and_discover_name_the_remedy_if_no_feed_keeps_deleted_events(
     journal, kafka, app, tmp_path
 ):
-    shop = _Shop(journal, kafka, app, tmp_path, ordering="watermark")
+    shop = StoreStage(journal, kafka, app, tmp_path, ordering="watermark")
     shop.write("p", 1, 2)
     assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
     journal.compact("p", 1)
     assert "replica set" in shop.bridge.end_of_call("check", "--connect").out
-    shop = _Shop(journal, kafka, app, tmp_path)
+    shop = StoreStage(journal, kafka, app, tmp_path)
     assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
     found = shop.bridge.end_of_call("discover", journal.url, "--bootstrap-servers", shop.servers)
     assert (found.code, "outruns" in found.err) == (0, False)
@@ -101,7 +72,7 @@ def test_discover_proposes_a_frameworks_store_and_warns_of_its_deletions(
     dynamodb, kafka, app, tmp_path
 ):
     journal = UninstalledSubject(dynamodb, enables_stream=False)
-    shop = _Shop(journal, kafka, app, tmp_path)
+    shop = StoreStage(journal, kafka, app, tmp_path)
     shop.write("p", 1, 2)
     journal.compact("p", 1)
     arguments = (journal.url, "--bootstrap-servers", shop.servers, "--app", app)
@@ -117,7 +88,7 @@ def test_discover_proposes_a_frameworks_store_and_warns_of_its_deletions(
 def test_a_store_that_was_dumped_and_loaded_goes_on(
     journal, kafka, app, tmp_path, shards, left_out
 ):
-    shop = _Shop(journal, kafka, app, tmp_path, shards)
+    shop = StoreStage(journal, kafka, app, tmp_path, shards)
     shop.bridge.call("init")
     for pid in "abc":
         shop.write(pid, 1, 2)
@@ -139,7 +110,7 @@ def test_a_store_that_was_dumped_and_loaded_goes_on(
 
 @pytest.mark.parametrize("fault", ["last event", "entity", "other event"])
 def test_a_store_that_does_not_continue_its_topics_is_refused(journal, kafka, app, tmp_path, fault):
-    shop = _Shop(journal, kafka, app, tmp_path)
+    shop = StoreStage(journal, kafka, app, tmp_path)
     shop.bridge.call("init")
     for pid in "ab":
         shop.write(pid, 1, 2)
@@ -159,7 +130,7 @@ def test_a_store_that_does_not_continue_its_topics_is_refused(journal, kafka, ap
 
 
 def test_an_erased_entity_is_accepted_once_it_is_recorded_as_deleted(journal, kafka, app, tmp_path):
-    shop = _Shop(journal, kafka, app, tmp_path)
+    shop = StoreStage(journal, kafka, app, tmp_path)
     shop.bridge.call("init")
     shop.write("a", 1, 1)
     shop.write("p", 1, 12)
@@ -175,7 +146,7 @@ def test_an_erased_entity_is_accepted_once_it_is_recorded_as_deleted(journal, ka
 
 def test_a_restored_table_of_dynamodb_goes_on(dynamodb, kafka, app, tmp_path):
     journal = DynamodbJournal(dynamodb)
-    shop = _Shop(journal, kafka, app, tmp_path)
+    shop = StoreStage(journal, kafka, app, tmp_path)
     shop.write("p", 1, 2)
     shop.drain()
     journal.save_copy()

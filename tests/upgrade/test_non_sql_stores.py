@@ -1,0 +1,49 @@
+"""1.0.0 and this release take turns on a store whose application deletes after snapshots.
+
+This release adds a baseline and a count to the cursor, heads without an event, and notes.
+"""
+
+from functools import partial
+
+import pytest
+
+from tests.integration.store_stage import StoreStage
+from tests.journals.mongodb.subject import ActorTsSubject
+from tests.upgrade.releases import run_released
+
+pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
+
+
+@pytest.fixture
+def mongodb_journal(mongodb, mongodb_url):
+    subject = ActorTsSubject(mongodb, mongodb_url)
+    yield subject
+    subject.close()
+
+
+@pytest.mark.stores
+@pytest.mark.parametrize("released", ["1.0.0"], indirect=True)
+def test_1_0_0_goes_on_from_heads_that_have_passed_deleted_events(
+    released, mongodb_journal, kafka, app, tmp_path
+):
+    journal = mongodb_journal
+    shop = StoreStage(journal, kafka, app, tmp_path, ordering="watermark")
+    old = partial(run_released, released, shop.bridge)
+    shop.write("wiped", 1, 3)
+    journal.compact("wiped", 3)
+    old("init")
+    shop.write("p", 1, 2)
+    old("relay", "--until-caught-up")
+
+    shop.write("p", 3, 4)
+    journal.compact("p", 4)
+    shop.bridge.call("init")
+    assert shop.drain().count('"event": "deleted_unpublished"') == 1
+
+    shop.write("p", 5, 5)
+    shop.write("wiped", 4, 4)
+    old("relay", "--until-caught-up")
+    old("status")
+    shop.write("p", 6, 6)
+    assert '"level": "error"' not in shop.drain()
+    assert shop.published() == [("p", 1), ("p", 2), ("p", 5), ("p", 6), ("wiped", 4)]
