@@ -248,6 +248,31 @@ def test_a_new_slot_is_refused_if_rows_may_have_been_written_before_it(stage, fa
         assert stage.sql(sealed) == []
 
 
+def test_a_seal_names_the_privilege_that_ends_a_relays_hold_on_the_slot(
+    tmp_path, private_postgres, kafka, app
+):
+    url = private_postgres({}).create_database()
+    with psycopg.connect(url) as conn:
+        conn.execute(
+            "CREATE ROLE admin LOGIN REPLICATION; CREATE ROLE relay LOGIN REPLICATION;"
+            f'ALTER DATABASE "{make_url(url).database}" OWNER TO admin'.encode()
+        )
+    stage = OutboxStage(tmp_path, _as("admin", url), kafka.bootstrap_servers, app)
+    stage.create_outbox()
+    stage.configure()
+    stage.bridge.call("init", "--relay-role", "relay")
+    held = "SELECT 1 FROM pg_replication_slots WHERE active AND NOT temporary"
+    with Relay(stage.bridge.but_for("journals.orders.url", _as("relay", url), "relay")):
+        stage.write("a", 1)
+        wait_until(lambda: stage.values() == {"a": [1]} and stage.sql(held), 90, "it is held")
+        refused = stage.bridge.end_of_call(*_SEAL)
+        assert "`GRANT pg_signal_backend TO ROLE`" in refused.err, refused
+        with psycopg.connect(url) as conn:
+            conn.execute("GRANT pg_signal_backend TO admin")
+        stage.bridge.call(*_SEAL)
+        assert stage.sql(held) == []
+
+
 @pytest.fixture
 def managed(tmp_path, private_postgres, kafka, app):
     """Two journals of messages in the application's database. bridge's roles are no superusers."""

@@ -64,6 +64,25 @@ def test_old_kept_and_deleted_rows_are_published_in_commit_order(outbox):
     assert not [row for row in outbox.sql(triggers) if outbox.engine.url.database in row]
 
 
+def test_a_run_until_caught_up_logs_the_backfills_order_and_what_it_has_published(outbox):
+    outbox.sql(
+        "CREATE TABLE counted (id int PRIMARY KEY, aggregatetype text, aggregateid text,"
+        " type text, payload text)"
+    )
+    outbox.sql(
+        "INSERT INTO counted VALUES (1, 'order', 'a', 'A', '{}'), (2, 'order', 'a', 'A', '{}')"
+    )
+    outbox.configure(table="counted", columns={"id": "id"})
+    outbox.bridge.call("init")
+    printed = outbox.bridge.end_of_run("relay", "--until-caught-up", timeout_s=120).err
+    lines = {line["event"]: line for line in map(json.loads, printed.splitlines())}
+    assert lines["attached"]["position"] == "backfill by id, at its beginning"
+    assert (lines["published"]["events"], lines["published"]["topics"]) == (
+        2,
+        [f"{outbox.app}.order"],
+    )
+
+
 def test_verify_finds_a_changed_row_and_a_lost_record(outbox):
     outbox.configure()
     outbox.bridge.call("init")

@@ -34,7 +34,10 @@ def test_leader_and_standby_are_ready_and_the_standby_takes_over(make_stage):
                 (tag, stage.topic(tag)) for tag in ("blue", "red")
             ]
             assert status["shards"][0]["rows"] == 5
+            page = first.get("/status").text
+            assert re.findall(r'</code></td>\s*<td class="n">(\d+)<', page)[0] == "5"  # published
             assert {"owner": second.status()["owner"], "shards": []} in second.status()["relays"]
+            assert "leads shard 0" in second.get("/status").text
 
             assert first.process.terminate() == 0
             second.wait_for_state("leading")
