@@ -9,6 +9,7 @@ from typing import Any, Generic, TypeVar
 
 from bridge.drivers.failures import DeadlockError
 from bridge.errors import BridgeError, UnavailableError
+from bridge.journals.ports.seal import SealedError
 from bridge.logs import get_logger
 
 __all__ = ["OVERDUE_S", "CheckOutcome", "PeriodicCheck", "failure_of", "overdue", "run_checks"]
@@ -122,7 +123,8 @@ def failure_of(subject: str, raised: Exception, previous: BridgeError | None) ->
         error = raised.detached()
     else:
         error = BridgeError(f"checking {subject}: {type(raised).__name__}", "report it")
-    if previous is None or previous.code != error.code:
+    is_new = previous is None or previous.code != error.code
+    if is_new and not isinstance(error, SealedError):
         unexpected = not isinstance(raised, BridgeError)
         _log.warning(
             "check_failed", check=subject, code=error.code, error=error.what, exc_info=unexpected

@@ -98,7 +98,7 @@ def pg_upgrade(site, server):
     """Follow the manual. The new server has another port, and so needs a new relay."""
     site.stop_writers()
     site.wait_for_all()
-    site.tolerated |= {"paused", "outbox_not_purged"}  # while it is sealed
+    site.tolerated |= {"paused"}
     site.bridge.call("pause")
     site.bridge.call("cursors", "seal", "--yes")
     site.stop_relay()

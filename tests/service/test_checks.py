@@ -9,11 +9,13 @@ import pytest
 from bridge.config import Config
 from bridge.drivers.failures import DeadlockError
 from bridge.errors import UnavailableError
+from bridge.journals.ports.seal import SealedError
 from bridge.projections import MemoryStore, Projection
 from bridge.service import journal_checks
-from bridge.service.periodic import PeriodicCheck, run_checks
+from bridge.service.periodic import PeriodicCheck, failure_of, run_checks
 from bridge.service.projection_monitor import STUCK_S, ProjectionMonitor
 from bridge.service.relay_monitor import RelayMonitor
+from tests.logs.capture import capture_logs
 from tests.waiting import wait_until
 
 _CONFIG = {
@@ -87,3 +89,9 @@ def test_a_projection_is_stuck_when_its_event_loop_is_blocked(monkeypatch):
         "bridge.service.projection_monitor.time", SimpleNamespace(monotonic=lambda: later)
     )
     assert "event loop is blocked" in monitor.stuck()
+
+
+def test_a_sealed_journal_fails_a_check_without_a_warning():
+    with capture_logs() as logs:
+        error = failure_of("the lag", SealedError("it is sealed", code="log-lost"), None)
+    assert (error.code, logs) == ("log-lost", [])

@@ -9,8 +9,17 @@ from typing import Protocol, runtime_checkable
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import Position
+from bridge.errors import OperatorError
 
-__all__ = ["Seal", "Sealable"]
+__all__ = ["Seal", "Sealable", "SealedError"]
+
+
+class SealedError(OperatorError):
+    """The journal has no log to read, because it is sealed.
+
+    A shard cannot start then. But the manual lets paused relays run on during the upgrade, so
+    their background work must not warn of it.
+    """
 
 
 class Seal(Protocol):

@@ -18,6 +18,7 @@ from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.parking import ParkedEntity
 from bridge.errors import BridgeError
 from bridge.journals.ports.outbox import Outbox
+from bridge.journals.ports.seal import SealedError
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
 from bridge.logs import get_logger
@@ -168,6 +169,8 @@ class OutboxPurger(PurgerThread):
         return now is None or now.cursor.identity != cursor.identity
 
     def _warn(self, error: BridgeError) -> None:
+        if isinstance(error, SealedError):  # there is no slot to advance
+            return
         if self._should_warn(error, is_retry=self._is_retry):
             _log.warning("outbox_not_purged", error=error.what, hint=error.hint)
         self._is_retry = True

@@ -11,6 +11,7 @@ from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import SequencePosition
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import PurgeCheckpoint
+from bridge.journals.ports.seal import SealedError
 from bridge.journals.shared.restores.witness import mismatch
 from bridge.relay.process import outbox_purger as module
 from bridge.relay.process import purger_thread
@@ -113,6 +114,20 @@ def test_an_outage_is_a_warning_if_the_next_round_fails_too(failing, warnings):
         wait_until(lambda: outbox.claims > 4)
         purger.close()
     assert [line["event"] for line in logs] == ["outbox_not_purged"] * warnings
+
+
+def test_a_sealed_journal_raises_no_warning():
+    class Sealed(_Outbox):
+        def purge(self):
+            raise SealedError("it is sealed")
+
+    outbox = Sealed(1)
+    purger = _purger(outbox, JournalProgress(_CURSOR, []))
+    with capture_logs() as logs:
+        purger.lead(True)
+        wait_until(lambda: outbox.claims > 2)
+        purger.close()
+    assert logs == []
 
 
 @pytest.mark.parametrize(("witness", "is_reported"), [("read", True), ("renewed", False)])

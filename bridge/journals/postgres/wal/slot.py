@@ -16,6 +16,7 @@ from psycopg.rows import class_row
 from bridge.core.model.positions import Position, WalPosition
 from bridge.drivers.failures import outage
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.seal import SealedError
 from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.durability import lsn_text
@@ -307,7 +308,8 @@ def remedy(now: SlotStatus, unlogged: str | None = None) -> str:
 def require_undamaged(display_name: str, slot: Slot, now: SlotStatus) -> None:
     """Raise `OperatorError` if `damage` finds a problem."""
     if (why := damage(slot, now)) is not None:
-        raise OperatorError(f"journal {display_name}: {why}", remedy(now), code="log-lost")
+        error = SealedError if now.is_sealed else OperatorError
+        raise error(f"journal {display_name}: {why}", remedy(now), code="log-lost")
 
 
 def require_retained(display_name: str, slot: Slot, now: SlotStatus, position: Position) -> None:
