@@ -22,7 +22,11 @@ def dump(stage) -> bytes:
 
 def lose_log(stage) -> None:
     """Drop the replication slots, or the binary log."""
-    stage.sql(_DROP_SLOTS if stage.is_postgres else "RESET MASTER")
+    if stage.is_postgres:
+        stage.sql(_DROP_SLOTS)
+        return
+    [(version,)] = stage.sql("SELECT version()")
+    stage.sql("RESET MASTER" if "MariaDB" in version else "RESET BINARY LOGS AND GTIDS")
 
 
 def restore(stage, dumped: bytes) -> None:

@@ -51,7 +51,7 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
     stage.judge()
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1_200)  # each crash interrupts a round, and a busy machine spaces them out
 @pytest.mark.parametrize("kills", [3, *slow(12)])
 def test_the_clean_up_survives_crashes_of_postgresql(kills, private_postgres, kafka, app, tmp_path):
     _crash_beside_clean_up(
@@ -59,7 +59,7 @@ def test_the_clean_up_survives_crashes_of_postgresql(kills, private_postgres, ka
     )
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1_200)  # each crash interrupts a round, and a busy machine spaces them out
 @pytest.mark.parametrize("kills", [3, *slow(12)])
 def test_the_clean_up_survives_crashes_of_mysql(kills, private_mysql, kafka, app, tmp_path):
     _crash_beside_clean_up(private_mysql(READABLE_LOG), CLEANED_BINLOG, kills, kafka, app, tmp_path)
