@@ -4,13 +4,15 @@ import json
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import cycle
 
 import pytest
 from sqlalchemy import text
 
 from bridge.config import load_config
+from bridge.journals.postgres.db.connection import connect
+from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.ops.cut_over.command import CutOverCommand
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Relay
@@ -67,6 +69,12 @@ def _import(outbox, connector, folder):
         "import", "debezium", "--bootstrap-servers", outbox.servers, str(file)
     )
     outbox.bridge.config.write_text(imported)
+
+
+def _force_flush(url):
+    """Any read of bridge's may do this, and the connector must go on."""
+    with closing(connect(url, "test")) as conn:
+        DurabilityBarrier(0)._force_flush(conn)
 
 
 def _assert_refused_while_it_runs(outbox, reader, slot):
@@ -126,6 +134,7 @@ def test_no_event_is_lost_duplicated_or_reordered(
     with _load(outbox):
         wait_for_topic()
         outbox.bridge.call("init")
+        _force_flush(database_url)
         wait_for_topic()
         for partition in range(PARTITIONS):
             outbox.expire(partition, 50)

@@ -229,4 +229,12 @@ SELECT EXISTS (
   ) AS steps WHERE back)
 
 -- name: force_flush
-SELECT pg_logical_emit_message(true, 'bridge', '')
+-- A commit flushes the WAL only if its transaction has written some, and a message needs no table.
+-- But other readers of the log must not get it: Debezium would send it to a topic of its own, and
+-- stall if that does not exist. So the exception rolls the message back, and the rest commits.
+DO $bridge$ BEGIN
+  PERFORM pg_logical_emit_message(true, 'bridge', '');
+  RAISE SQLSTATE 'BR001';
+EXCEPTION WHEN SQLSTATE 'BR001' THEN
+  NULL;
+END $bridge$

@@ -1,4 +1,4 @@
-"""Which readers of the write-ahead log count as standbys."""
+"""Which readers of the write-ahead log count as standbys, and what a forced flush shows them."""
 
 import subprocess
 from collections.abc import Iterator
@@ -48,6 +48,26 @@ def test_a_logical_reader_is_not_a_standby(database_url: str) -> None:
             wait_until(lambda: conn.execute(_FLUSHED).fetchone() == (now,), 60, "it has flushed")
             with pytest.raises(UnavailableError, match="0 physical standbys are connected"):
                 DurabilityBarrier(1).wait_for(conn, lsn(now))
+
+
+def test_a_forced_flush_takes_effect_at_once_and_shows_other_readers_nothing(private_postgres):
+    """Debezium publishes every logical message, and stalls if it has no topic for them."""
+    url = private_postgres({"wal_writer_delay": "10s"}).create_database()
+    with closing(connect(url, "test")) as conn, psycopg.connect(url) as open_transaction:
+        conn.execute("CREATE TABLE other (n int)")
+        conn.execute("CREATE PUBLICATION other")
+        conn.execute("SELECT pg_create_logical_replication_slot('other', 'pgoutput')")
+        open_transaction.execute("INSERT INTO other VALUES (1)")
+        barrier = DurabilityBarrier(0)
+        _, inserted = barrier.now(conn)
+        barrier._force_flush(conn)
+        [(flushed,)] = conn.execute("SELECT pg_current_wal_flush_lsn()::text")
+        assert (lsn(flushed) > inserted, barrier._may_emit) == (True, True)
+        changes = conn.execute(
+            "SELECT chr(get_byte(data, 0)) FROM pg_logical_slot_peek_binary_changes('other', NULL,"
+            " NULL, 'proto_version', '1', 'publication_names', 'other', 'messages', 'true')"
+        )
+        assert {kind for (kind,) in changes} <= {"B", "C"}
 
 
 def test_an_archiver_is_not_a_standby(postgres: PostgresServer, tmp_path: Path) -> None:
