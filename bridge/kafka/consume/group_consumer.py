@@ -45,6 +45,7 @@ _METADATA_MAX_AGE_MS = 5_000
 _FETCH_WAIT_MS = 100
 _POSITION_S = 1.0
 _MIRROR_EVERY_S = 1.0
+_CANCEL_EVERY_S = 0.1
 _FETCH_BYTES = 4 * 1024 * 1024
 
 
@@ -120,16 +121,16 @@ class GroupConsumer:
 
     async def stop(self) -> None:
         """Leave the group."""
-        if self._tasks:
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.wait(self._tasks)
-            await self._commit_mirror()
-        if self._consumer is not None:
-            # If no broker responds, the session times out instead.
-            with suppress(TimeoutError):
-                async with asyncio.timeout(STOP_GRACE_S):
-                    await self._consumer.stop()
+        try:
+            if self._tasks:
+                await _cancel(self._tasks)
+                await self._commit_mirror()
+        finally:
+            if self._consumer is not None:
+                # If no broker responds, the session times out instead.
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(STOP_GRACE_S):
+                        await self._consumer.stop()
 
     def subscribe(self, topics: Collection[str]) -> None:
         """Replace the subscription with these topics."""
@@ -252,6 +253,18 @@ class GroupConsumer:
         except (IllegalStateError, TimeoutError):
             return None
         return int(position)
+
+
+async def _cancel(tasks: Collection[asyncio.Task[None]]) -> None:
+    """Cancel tasks until they have ended.
+
+    Once is not enough: before Python 3.12, `asyncio.wait_for` drops a cancellation that arrives
+    together with its result, and the task would run for ever.
+    """
+    while tasks:
+        for task in tasks:
+            task.cancel()
+        _, tasks = await asyncio.wait(tasks, timeout=_CANCEL_EVERY_S)
 
 
 class _Rebalances(ConsumerRebalanceListener):  # type: ignore[misc]

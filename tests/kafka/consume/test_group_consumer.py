@@ -1,10 +1,13 @@
 """The consumer of projections gets the same security as every other client."""
 
+import asyncio
 import re
 import ssl
 import sys
 import tempfile
+from contextlib import suppress
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -77,3 +80,38 @@ def test_msk_without_its_extra_names_the_extra(monkeypatch):
     settings = KafkaSettings("b-1.shop.c2.kafka.eu-north-1.amazonaws.com:9098", properties)
     with pytest.raises(ConfigError, match=r"journal-bridge\[msk\]"):
         settings.client()["oauth_cb"]()
+
+
+def _started_with(background):
+    consumer = GroupConsumer(KafkaSettings("localhost:9092", {}), "group")
+    consumer._consumer = AsyncMock()
+    consumer._tasks = [asyncio.create_task(background)]
+    return consumer
+
+
+def test_a_stop_ends_a_check_that_has_missed_its_cancellation():
+    async def deaf_once():
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        await asyncio.Event().wait()
+
+    async def play():
+        consumer = _started_with(deaf_once())
+        await asyncio.sleep(0)
+        await asyncio.wait_for(consumer.stop(), 30)
+        consumer._consumer.stop.assert_awaited_once()
+
+    asyncio.run(play())
+
+
+def test_a_stop_that_is_cancelled_still_closes_the_client():
+    async def play():
+        consumer = _started_with(asyncio.Event().wait())
+        stopping = asyncio.create_task(consumer.stop())
+        await asyncio.sleep(0)
+        stopping.cancel()
+        await asyncio.wait([stopping])
+        assert stopping.cancelled()
+        consumer._consumer.stop.assert_awaited_once()
+
+    asyncio.run(play())
