@@ -52,7 +52,7 @@ class AutoInstrumentor(BridgeInstrumentor):
 
     def instrument(self, **options: Any) -> None:
         if os.environ.get("OTEL_PYTHON_BRIDGE_ENABLED", "").lower() == "true":
-            BridgeInstrumentor().instrument(**options)  # type: ignore[no-untyped-call]
+            BridgeInstrumentor().instrument(**options)
 
 
 @dataclass
