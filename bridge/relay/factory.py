@@ -21,6 +21,7 @@ from bridge.kafka.consume.membership import (
 )
 from bridge.kafka.state.cursors import StableCursorStore
 from bridge.relay.clean_up_proof import ProofReader
+from bridge.relay.hints import complete_hint
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.process.clean_up.cleaner import TableCleaner
 from bridge.relay.process.instance import (
@@ -88,14 +89,21 @@ def assemble_relay(
         OutageClassifier(config.journals[journal].connection_url).as_outage,
         has_cursor=partial(_has_cursor, config, journal, brokers),
     )
-    if membership is not None:
-        return RelayInstance(settings, membership, factory, runtime, purger, gate, as_outage)
     alone = StandaloneMembership(
         shards,
         lambda: None if given else require_no_running_relays(config, journal, brokers),
         runtime,
     )
-    return RelayInstance(settings, alone, factory, runtime, purger, gate, as_outage)
+    return RelayInstance(
+        settings,
+        alone if membership is None else membership,
+        factory,
+        runtime,
+        purger,
+        gate,
+        as_outage,
+        complete_hint=partial(complete_hint, config=config, name=journal),
+    )
 
 
 def _has_cursor(config: Config, journal: str, brokers: Brokers) -> bool:

@@ -101,6 +101,7 @@ def test_a_topic_that_is_gone_stops_only_the_shard_that_wrote_to_it(
         stage.wait_for(stage.stored())
         Administrator(stage.servers).delete_topic(stage.topic("rare"))
         _wait_for_words(relay, "shard_failed")
+        _wait_for_words(relay, "add `--if-unknown publish`")  # the relay says no more than this
         later = _backlog("b", 2)
         stage.append(later)
         stage.wait_for([event for event in later if _shard(event) != _shard(rare)])

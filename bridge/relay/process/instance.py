@@ -178,6 +178,7 @@ class RelayInstance:
         purger: None if there is no outbox.
         gate: None ignores pauses, and takes any shard that the group assigns.
         as_outage: returns the outage that an error of the start stands for, if any.
+        complete_hint: adds to the hint of a shard's error the flags that this journal needs.
 
     Attributes:
         report: the current state; replaced atomically, so any thread may read it.
@@ -193,8 +194,11 @@ class RelayInstance:
         purger: Purger | None = None,
         gate: Gate | None = None,
         as_outage: Callable[[BridgeError], UnavailableError | None] = lambda _: None,
+        *,
+        complete_hint: Callable[[BridgeError], None] = lambda _: None,
     ) -> None:
         self._as_outage = as_outage
+        self._complete_hint = complete_hint
         self._gate = gate
         self._purger = purger
         self._settings = settings
@@ -388,6 +392,8 @@ class RelayInstance:
         if isinstance(error, FencedError) and shard not in self._membership.assigned:
             _log.warning("gave_way", shard=shard, reason=error.what)
             return
+        # While another shard runs, the relay does not exit, and this line is all that it says.
+        self._complete_hint(error)
         _log.error(
             "shard_failed", shard=shard, code=error.code, error=error.what, hint=error.hint,
             retry_in_s=retry_in_ms / 1000,
