@@ -34,7 +34,8 @@ _STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
 
 _ALLOW_NOTES = (
     "allow Scan on table {table}, and CreateTable, DescribeTable, GetItem and PutItem on the "
-    "tables {table}.bridge_state.*, and run `bridge init` again"
+    "tables {table}.bridge_state.*, and run `bridge init` again. The relay needs GetItem on those "
+    "tables too"
 )
 
 

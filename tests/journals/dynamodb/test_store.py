@@ -1,5 +1,6 @@
 """Behaviour specific to DynamoDB: sweeps, streams, throttling, items that are not events."""
 
+import re
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -180,12 +181,12 @@ def test_a_sweep_lists_deleted_events_that_the_stream_has(dynamodb: DynamodbServ
         assert _sweep(store) == {"wiped": 2}
 
 
-def _deny_the_notes(monkeypatch) -> None:
-    """Act as a policy that names only the journal's table."""
+def _deny_the_notes(monkeypatch, allowed=()) -> None:
+    """Act as a policy that names the journal's table, and the `allowed` actions on the notes."""
     call = BaseClient._make_api_call
 
     def guarded(client, operation, request):
-        if ".bridge_state." in request.get("TableName", ""):
+        if ".bridge_state." in request.get("TableName", "") and operation not in allowed:
             raise ClientError({"Error": {"Code": "AccessDeniedException"}}, operation)
         return call(client, operation, request)
 
@@ -205,6 +206,27 @@ def test_a_policy_for_the_journals_table_alone_works_and_is_told_its_limit(dynam
     assert warnings.keys() == {"install_warning", "deletions_undated"}
     assert f"{journal.table.name}.bridge_state.*" in warnings["install_warning"]["hint"]
     journal.installer().uninstall(None, drop_events=False)
+    journal.close()
+
+
+def test_the_actions_that_the_hint_names_are_enough_to_write_and_read_notes(dynamodb, monkeypatch):
+    journal = UninstalledSubject(dynamodb, enables_stream=False)
+    journal.commit(("p", 1), ("p", 2), ("p", 3))
+    journal.compact("p", 1)
+    allowed = set()
+    _deny_the_notes(monkeypatch, allowed)
+    with capture_logs() as logs:
+        journal.init_again()
+    [hint] = [line["hint"] for line in logs if line["event"] == "install_warning"]
+    for_init, for_relay = (set(re.findall(r"[A-Z]\w+[A-Z]\w+", part)) for part in hint.split(". "))
+
+    allowed.update(for_init)
+    journal.init_again()
+    journal.compact("p", 2)
+    allowed.clear()
+    allowed.update(for_relay)
+    assert _connected(journal).deletions.read(["p"]).by_entity == {"p": Deletion(2, 1)}
+    monkeypatch.undo()
     journal.close()
 
 
