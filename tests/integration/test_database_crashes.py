@@ -14,11 +14,15 @@ from tests.integration.load import Load
 from tests.integration.stage import DEFAULTS, Stage
 from tests.services import KafkaBroker, PostgresFactory, PostgresServer
 from tests.services.mysql import READABLE_LOG
-from tests.tiers import slow
 from tests.waiting import wait_until
 
 _ROWS_BETWEEN = 250
 _UNFLUSHED = {"synchronous_commit": "off", "wal_writer_delay": "10s"}
+_KILLS_BESIDE_CLEAN_UP = [
+    pytest.param(3, marks=pytest.mark.timeout(600)),
+    # Each crash interrupts a round, and a busy machine spaces the rounds out.
+    pytest.param(12, marks=[pytest.mark.slow, pytest.mark.timeout(1_200)]),
+]
 
 
 @pytest.mark.parametrize(
@@ -51,16 +55,14 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
     stage.judge()
 
 
-@pytest.mark.timeout(1_200)  # each crash interrupts a round, and a busy machine spaces them out
-@pytest.mark.parametrize("kills", [3, *slow(12)])
+@pytest.mark.parametrize("kills", _KILLS_BESIDE_CLEAN_UP)
 def test_the_clean_up_survives_crashes_of_postgresql(kills, private_postgres, kafka, app, tmp_path):
     _crash_beside_clean_up(
         private_postgres(_UNFLUSHED), shaped(CLEANED_WAL), kills, kafka, app, tmp_path
     )
 
 
-@pytest.mark.timeout(1_200)  # each crash interrupts a round, and a busy machine spaces them out
-@pytest.mark.parametrize("kills", [3, *slow(12)])
+@pytest.mark.parametrize("kills", _KILLS_BESIDE_CLEAN_UP)
 def test_the_clean_up_survives_crashes_of_mysql(kills, private_mysql, kafka, app, tmp_path):
     _crash_beside_clean_up(private_mysql(READABLE_LOG), CLEANED_BINLOG, kills, kafka, app, tmp_path)
 
