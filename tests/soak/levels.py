@@ -122,13 +122,13 @@ def _run(stage: Stage, seconds: int) -> list[str]:
         rate = written / (time.monotonic() - began_s)
         wait_until(lambda: _count_in_order(stage) == written, 600, "all events arrive")
     peaks = zip(Level._fields, *_peaks(samples), strict=True)
-    print(
+    results = [
         f"{stage.app}: {written:,} events at {rate:,.0f}/s",
         "0 missing, 0 duplicated, 0 out of order",
         *(f"{name} {early:,.0f} -> {late:,.0f}" for name, early, late in peaks),
-        sep="; ",
-        flush=True,
-    )
+    ]
+    # One write, because the runs end at the same time.
+    print("; ".join(results) + "\n", end="", flush=True)
     return [f"{stage.app}: {line}" for line in rises(samples)]
 
 
