@@ -4,6 +4,7 @@ import gc
 import logging
 import os
 import ssl
+import threading
 
 import pymysql
 import pytest
@@ -15,7 +16,8 @@ from bridge.journals.registry import open_installer, open_journal
 from tests.contracts.journal_subject import WIDE, Reading
 from tests.hostile.stores import STORES
 from tests.services.ports import reserve_port
-from tests.soak.usage import growth, usage_of
+from tests.soak.usage import SLACK, growth, usage_of
+from tests.waiting import wait_until
 
 _LONG, _SAMPLES = 504, 8
 
@@ -51,13 +53,21 @@ def _living(kind):
     return sum(issubclass(type(one), kind) for one in gc.get_objects())
 
 
+def _pymongo_threads():
+    return sum(thread.name.startswith("pymongo") for thread in threading.enumerate())
+
+
 def _require_level(subject, times):
+    most_threads = _pymongo_threads() + SLACK.threads
     reading, samples, objects = Reading(subject), [], []
     try:
         for _ in range(_SAMPLES):
             for _ in range(times // _SAMPLES):
                 reading.journal.attach(reading.cursor)
                 reading.page()
+            # A closed client's threads sleep for half a second before they end. Without this wait,
+            # a sample would show how fast the last attaches were.
+            wait_until(lambda: _pymongo_threads() <= most_threads, 30, "closed clients have ended")
             gc.collect()
             samples.append(usage_of(os.getpid()))
             objects.append(len(gc.get_objects()))
