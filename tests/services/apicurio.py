@@ -47,7 +47,10 @@ class Apicurio:
         settings = {
             "quarkus.http.host": "127.0.0.1",
             "quarkus.http.port": port,
-            "quarkus.management.enabled": "false",
+            # The management port cannot be turned off after the build. By default it is 9000, on
+            # every interface, so a second registry would not start.
+            "quarkus.management.host": "127.0.0.1",
+            "quarkus.management.port": 0,
             "quarkus.log.level": "WARN",
             "apicurio.storage.kind": "sql",
             "apicurio.storage.sql.kind": "h2",
