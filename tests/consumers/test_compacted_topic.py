@@ -44,7 +44,7 @@ def test_both_equal_the_fold_of_the_writes(tmp_path, database_url, kafka, app):
         assert table.running, table.log_tail()
         return line in (folder / "server.log").read_text().splitlines()
 
-    states.start()
+    states.start(rising=True)  # with random ids alone, the re-anchor would ask for a decision
     write(20)
     states.drain()
     for setting in (("delete.retention.ms", "20000"), (LAG, "0")):  # it cleans during the kills
