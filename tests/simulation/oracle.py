@@ -391,6 +391,10 @@ class Oracle:
         """Return the read model that the journal's durable rows call for, in sequence order."""
         numbers = defaultdict(set)
         for row in self.rows.values():
+            # `_excuse_deleted` has allowed such an event to arrive late, but it need not.
+            is_excused = row.deleted and row.key in self._reported
+            if is_excused and row.number not in self.pending and not row.published:
+                continue
             if row.durable and (topic := _taken_from(row)):
                 numbers[topic, row.key[0]].add(row.key[1])
         return {key: tuple(sorted(found)) for key, found in numbers.items()}
