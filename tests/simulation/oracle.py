@@ -391,7 +391,7 @@ class Oracle:
         """Return the read model that the journal's durable rows call for, in sequence order."""
         numbers = defaultdict(set)
         for row in self.rows.values():
-            # `_excuse_deleted` has allowed such an event to arrive late, but it need not.
+            # A deleted event that a relay has reported may still arrive late, but need not.
             is_excused = row.deleted and row.key in self._reported
             if is_excused and row.number not in self.pending and not row.published:
                 continue
