@@ -86,6 +86,10 @@ class Administrator:
         """The node that leads partition 0 of a topic."""
         return int(self._admin.list_topics(topic, _TIMEOUT_S).topics[topic].partitions[0].leader)
 
+    def in_sync(self, topic: str) -> list[int]:
+        """The nodes that are in sync for partition 0 of a topic."""
+        return list(self._admin.list_topics(topic, _TIMEOUT_S).topics[topic].partitions[0].isrs)
+
     def leaders(self) -> dict[tuple[str, int], int]:
         """Return the leader of each partition; nothing if the broker does not respond at once."""
         try:

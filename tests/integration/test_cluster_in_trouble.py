@@ -2,15 +2,19 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 
+from bridge.core.relay.effects import Verdict
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG, TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce.bulk.producer import TransactionalProducer
+from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from tests.contracts.missing_markers import OutageContract
+from tests.contracts.publisher import BATCH_BYTES
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
 from tests.integration.conftest import IMPATIENT, LONG_SESSIONS, StageFactory
@@ -200,6 +204,47 @@ def test_too_few_replicas_block_the_relay_until_they_are_back(
         cluster.start(follower)
         trio.wait_for(held, 60)
         _expect_all(trio, relay)
+
+
+@pytest.mark.parametrize(
+    "flush_timeout_s", [6.0, 60.0], ids=["producer gives up", "leader gives up"]
+)
+def test_a_follower_that_dies_while_a_batch_is_on_its_way_is_named(
+    cluster, administrator, app, monkeypatch, flush_timeout_s
+):
+    """The leader has accepted the batch, so no refusal makes the producer ask for metadata."""
+    settings = KafkaSettings(cluster.bootstrap_servers, {})
+    KafkaTopics(settings, TopicDefaults(1, -1)).ensure([app])
+    administrator.set_topic(app, "min.insync.replicas", "3")
+    follower = next(n for n in _NODES if n != administrator.leader(app))
+    produce = TransactionalProducer._produce
+
+    async def produce_without_the_follower(*arguments):
+        cluster.kill(follower)
+        try:
+            await produce(*arguments)
+        finally:  # a busy machine can take longer than the time-out to miss the follower
+            _wait_until_out_of_sync(cluster, follower, app)
+
+    with closing(BulkPublisher(settings, app, app, 0, b"0")) as publisher:
+        wait_until(lambda: publisher.open(BATCH_BYTES) is None, 60, "a coordinator")
+        assert (publisher.begin() or publisher.commit(b"first")) is None
+        monkeypatch.setattr(TransactionalProducer, "_produce", produce_without_the_follower)
+        publisher.FLUSH_TIMEOUT_S = flush_timeout_s
+        failure = publisher.begin() or publisher.commit(b"second")
+    assert failure.verdict is Verdict.NEW_PRODUCER
+    assert f"{app}[0] has 2 of 3 replicas in sync" in failure.error.what
+
+
+def _wait_until_out_of_sync(cluster, node, topic):
+    """Wait until each of the other brokers knows that the node has left the topic's replicas."""
+    addresses = dict(zip(_NODES, cluster.bootstrap_servers.split(","), strict=True))
+    others = [Administrator(address) for other, address in addresses.items() if other != node]
+
+    def is_out():
+        return all(node not in other.in_sync(topic) for other in others)
+
+    wait_until(is_out, 90, f"broker {node} is out of sync")
 
 
 def _in_sync_of_a_new_topic(cluster: KafkaBroker, name: str) -> str:

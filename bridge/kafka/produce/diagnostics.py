@@ -8,9 +8,11 @@ from confluent_kafka import KafkaException, Producer
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage
 
-__all__ = ["Replicas", "delivery_timeout_error", "undelivered_error"]
+__all__ = ["METADATA_TIMEOUT_S", "Replicas", "delivery_timeout_error", "undelivered_error"]
 
-_TIMEOUT_S = 2.0
+METADATA_TIMEOUT_S = 2.0
+"""How long the search for a cause may delay the next attempt."""
+
 _NAMED = 3
 
 
@@ -31,7 +33,7 @@ def delivery_timeout_error(
         partitions: the records' possible destinations.
     """
     try:
-        topics = producer.list_topics(timeout=_TIMEOUT_S).topics
+        topics = producer.list_topics(timeout=METADATA_TIMEOUT_S).topics
     except KafkaException:
         return undelivered_error(records, (), {}, "no broker responds")
     replicas = {

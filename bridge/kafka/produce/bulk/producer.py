@@ -105,7 +105,7 @@ class TransactionalProducer:
 
     Attributes:
         waiting_for: the cause of the last retry of the running call, if any.
-        replicas: the partitions that metadata has described during the last `write`.
+        replicas: the partitions that metadata has described since the last `write` began.
         unanswered: the broker of each request with batches that has had no response.
         in_transaction: partitions were added, and no request to end the transaction was sent.
     """
@@ -182,6 +182,12 @@ class TransactionalProducer:
             if not waiting.keys() <= self._leaders.keys():
                 await self._turn_to_next_broker()
         return offsets
+
+    async def refresh_replicas(self, partitions: Collection[PartitionId]) -> None:
+        """Describe the partitions again, in `replicas`."""
+        await self._begin_call()
+        self._leaders.clear()
+        await self._find_leaders(partitions)
 
     async def end(self, *, commit: bool) -> None:
         """Commit or abort the transaction."""

@@ -2,7 +2,7 @@
 
 import asyncio
 import random
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Set
 from contextlib import suppress
 from itertools import count
 from typing import Any, TypeVar
@@ -11,13 +11,15 @@ from confluent_kafka import KafkaError, KafkaException
 
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.records import OutboundRecord
+from bridge.errors import UnavailableError
 from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
 from bridge.kafka.client.errors import to_bridge_error, to_failure
+from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import BATCH_SHARE, KafkaSettings
 from bridge.kafka.produce.bulk.batches import PendingRecords, compression_of
 from bridge.kafka.produce.bulk.connections import RotatingLoop
 from bridge.kafka.produce.bulk.producer import TransactionalProducer
-from bridge.kafka.produce.diagnostics import undelivered_error
+from bridge.kafka.produce.diagnostics import METADATA_TIMEOUT_S, undelivered_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
 
 __all__ = ["BulkPublisher"]
@@ -25,6 +27,9 @@ __all__ = ["BulkPublisher"]
 T = TypeVar("T")
 
 _FIRST_TURNS = 1_000_000
+
+_TIME_OUTS = frozenset({KafkaError._TIMED_OUT, KafkaError.REQUEST_TIMED_OUT})
+"""The producer has given up waiting for a leader, or a leader for its followers."""
 
 
 class BulkPublisher(TransactionalPublisher):
@@ -103,11 +108,9 @@ class BulkPublisher(TransactionalPublisher):
             writing = session.producer.write(batches, last=self._cursor_place[:2])
             offsets = session.run(writing, self.FLUSH_TIMEOUT_S)
         except KafkaException as e:
-            if e.args[0].code() != KafkaError._TIMED_OUT:
+            if e.args[0].code() not in _TIME_OUTS:
                 return self._abort(to_failure(e, "delivering records"))
-            producer = session.producer
-            described = batches.keys() & producer.replicas.keys()
-            error = undelivered_error(records, described, producer.replicas, session.delay)
+            error = session.explain_time_out(records, batches.keys())
             return self._abort(Failed(Verdict.NEW_PRODUCER, error))
         failure = check(offsets) if check else None
         return failure and self._abort(failure)
@@ -160,6 +163,19 @@ class _Session:
         if silent := sorted({str(broker) for broker in self.producer.unanswered}):
             return f"no response from broker {', '.join(silent)}"
         return self.producer.waiting_for or "no response"
+
+    def explain_time_out(self, records: int, partitions: Set[PartitionId]) -> UnavailableError:
+        """Return the error for a `write` that has timed out, with the replicas as they are now.
+
+        If a follower dies while a batch is on its way, the leader just waits for it, and only new
+        metadata shows why. No later error says so either: the partition cannot take the abort
+        marker, so each new producer only hears that the last transaction has not ended.
+        """
+        cause, producer = self.delay, self.producer
+        with suppress(KafkaException):
+            self.run(producer.refresh_replicas(partitions), METADATA_TIMEOUT_S)
+        described = partitions & producer.replicas.keys()
+        return undelivered_error(records, described, producer.replicas, cause)
 
     def run(
         self,
