@@ -216,7 +216,6 @@ def test_a_follower_that_dies_while_a_batch_is_on_its_way_is_named(
     settings = KafkaSettings(cluster.bootstrap_servers, {})
     KafkaTopics(settings, TopicDefaults(1, -1)).ensure([app])
     administrator.set_topic(app, "min.insync.replicas", "3")
-    follower = next(n for n in _NODES if n != administrator.leader(app))
     produce = TransactionalProducer._produce
 
     async def produce_without_the_follower(*arguments):
@@ -229,6 +228,9 @@ def test_a_follower_that_dies_while_a_batch_is_on_its_way_is_named(
     with closing(BulkPublisher(settings, app, app, 0, b"0")) as publisher:
         wait_until(lambda: publisher.open(BATCH_BYTES) is None, 60, "a coordinator")
         assert (publisher.begin() or publisher.commit(b"first")) is None
+        # Without the coordinator, the leader could not verify the transaction, and would refuse.
+        needed = administrator.leader(app), administrator.leader(_TRANSACTION_LOG)
+        follower = next(n for n in _NODES if n not in needed)
         monkeypatch.setattr(TransactionalProducer, "_produce", produce_without_the_follower)
         publisher.FLUSH_TIMEOUT_S = flush_timeout_s
         failure = publisher.begin() or publisher.commit(b"second")
