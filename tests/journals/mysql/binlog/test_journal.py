@@ -23,6 +23,8 @@ from tests.services.mysql import READABLE_LOG, database_of, numbers
 from tests.waiting import wait_until
 
 _NARROW = PageLimits(max_rows=3, max_bytes=2_000)
+_SHARED_TABLE_ID = 130
+"""Above the ids that a server uses while it starts."""
 _INSERT = "INSERT INTO events VALUES (%s, %s, '{}', 'a', 1)"
 
 
@@ -104,6 +106,25 @@ def test_rows_stay_correct_when_columns_are_added_and_dropped(journal: MysqlSubj
     assert {(row.payload, row.tags, row.timestamp_ms) for row in rows} == {(b"{}", ("a",), 1_000)}
 
 
+def _table_ids(journal, *tables):
+    """Return the id under which the log has each change of these tables."""
+    return [
+        int(event[5].split(" ")[1])
+        for file, *_ in journal.run("SHOW BINARY LOGS")
+        for event in journal.run("SHOW BINLOG EVENTS IN %s", file)
+        if event[2] == "Table_map" and any(f".{table})" in event[5] for table in tables)
+    ]
+
+
+def _use_up_table_ids(journal, below):
+    """Open a table again and again, because MySQL's own threads open a varying number of them."""
+    last_id = 0
+    while last_id < below - 1:
+        journal.run("FLUSH LOCAL TABLES events, others, spare")
+        journal.run("INSERT INTO spare VALUES (1)")
+        last_id = _table_ids(journal, "spare")[-1]
+
+
 def test_a_table_that_reuses_the_journals_table_id_after_a_crash_is_ignored(
     private_mysql: MysqlFactory,
 ) -> None:
@@ -111,20 +132,16 @@ def test_a_table_that_reuses_the_journals_table_id_after_a_crash_is_ignored(
     server = private_mysql(READABLE_LOG)
     journal = MysqlSubject(server.create_database(), ACTOR_TS_LOG)
     journal.run("CREATE TABLE others LIKE events")
+    journal.run("CREATE TABLE spare (n INT)")
     journal.installer().install(None)
     with closing(journal):
         reading = Reading(journal)
         for number, table in enumerate(("events", "others", "events")):
             server.kill()
             server.start()
+            _use_up_table_ids(journal, below=_SHARED_TABLE_ID)
             journal.run(f"INSERT INTO {table} VALUES (%s, 1, '{{}}', 'a', 1)", f"{table}-{number}")
-        logged = [
-            event[5].split(" ")[1]
-            for file, *_ in journal.run("SHOW BINARY LOGS")
-            for event in journal.run("SHOW BINLOG EVENTS IN %s", file)
-            if event[2] == "Table_map" and ("events" in event[5] or "others" in event[5])
-        ]
-        assert len(set(logged)) == 1, "they all have one number"
+        assert _table_ids(journal, "events", "others") == [_SHARED_TABLE_ID] * 3
         reading.restart()
         assert keys(reading.poll()) == [("events-0", 1), ("events-2", 1)]
 
