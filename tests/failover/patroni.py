@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import subprocess
+import urllib.error
 import urllib.request
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -103,6 +104,22 @@ class _Node:
         with _HTTP.open(request, timeout=_LIMIT_S) as response:
             return response.read()
 
+    def hands_over_to(self, standby: "_Node") -> bool:
+        """Request a switch-over. Return False if the standby is not yet synchronous.
+
+        Before PostgreSQL 17, Patroni restarts a standby to copy a slot to it. The copy is usable
+        at once, but the standby is synchronous again only after the primary's next loop.
+        """
+        try:
+            self.request("/switchover", {"leader": self.name, "candidate": standby.name})
+        except urllib.error.HTTPError as error:
+            reason = error.read().decode()
+            if reason == "candidate name does not match with sync_standby":
+                return False
+            error.add_note(reason)
+            raise
+        return True
+
     def passes(self, health_check: str) -> bool:
         with suppress(OSError):
             return bool(self.request(health_check))
@@ -187,7 +204,7 @@ class PatroniCluster:
 
     def switch_over(self) -> None:
         old, new = self._primary(), self._standby()
-        old.request("/switchover", {"leader": old.name, "candidate": new.name})
+        wait_until(lambda: old.hands_over_to(new), _LIMIT_S, "Patroni accepts the switch-over")
         wait_until(new.is_writable, _LIMIT_S, "the standby is promoted")
 
     def kill_primary(self) -> None:
