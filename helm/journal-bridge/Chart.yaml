@@ -2,8 +2,8 @@ apiVersion: v2
 name: journal-bridge
 description: Relays events from event-sourcing journals to Kafka, exactly once and in order
 type: application
-version: 1.1.0
-appVersion: "1.1.0"
+version: 2.0.0
+appVersion: "2.0.0"
 kubeVersion: ">=1.27.0-0"
 keywords: [kafka, outbox, event-sourcing, cdc, postgresql, mysql]
 annotations:
