@@ -2,10 +2,6 @@
 
 from importlib.metadata import version
 
-from bridge import compat
-
 __all__ = ["__version__"]
 
 __version__ = version("journal-bridge")
-
-compat.install()

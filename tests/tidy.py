@@ -23,7 +23,7 @@ __all__ = [
 ]
 
 LAYERS: tuple[frozenset[str], ...] = (
-    frozenset({"compat", "documents", "errors", "redact", "retry", "span_hooks"}),
+    frozenset({"documents", "errors", "redact", "retry", "span_hooks"}),
     frozenset({"core"}),
     frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),
@@ -45,12 +45,6 @@ ENTRY_MODULES = (
     "bridge.writer.dynamodb",
     "bridge.writer.mongodb",
     "bridge.writer.s3",
-    "bridge.journals.memory.snapshot",
-    "bridge.journals.memory.gaps",
-    "bridge.journals.memory.wal",
-    "bridge.journals.memory.store",
-    "bridge.kafka.memory.adapters",
-    "bridge.kafka.memory.open_transactions",
     "bridge.projections",
     "bridge.alembic",
     "bridge.opentelemetry",

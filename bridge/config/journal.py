@@ -94,16 +94,6 @@ class Journal(JournalKeys):
         """What the backend offers with this ordering and install mode."""
         return Capabilities.of(self, self.effective_ordering)
 
-    @property
-    def shape(self) -> Layout | None:
-        """The released name of `effective_layout`; None for layout ``bridge``."""
-        return None if self.effective_layout.is_own else self.effective_layout
-
-    @property
-    def strategy(self) -> str:
-        """The released name of `effective_ordering`."""
-        return self.effective_ordering
-
 
 def _violations(journal: Journal) -> Iterator[Violation]:
     if journal.effective_layout.is_own:

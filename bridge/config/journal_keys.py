@@ -182,11 +182,6 @@ class JournalKeys(Section):
         return is_outbox_from_log(layout, reads_log=self.ordering in ("wal", "binlog"))
 
     @property
-    def numbers_events(self) -> bool:
-        """An earlier name of `is_outbox_from_log`."""
-        return self.is_outbox_from_log
-
-    @property
     def replaces_poller(self) -> bool:
         """Whether the journal's topics may hold the records of another producer."""
         return self.columns is not None and self.columns.sent is not None

@@ -216,4 +216,8 @@ def test_an_unordered_store_uses_the_watermark_ordering(
 ) -> None:
     text = SOUND.replace("postgresql://bridge@localhost/shop", url)
     journal = load_text(tmp_path, text.replace("actor-ts", layout)).journals["orders"]
-    assert (journal.strategy, journal.install, journal.start) == ("watermark", None, "beginning")
+    assert (journal.effective_ordering, journal.install, journal.start) == (
+        "watermark",
+        None,
+        "beginning",
+    )

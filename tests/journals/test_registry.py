@@ -5,16 +5,16 @@ from dataclasses import replace
 from importlib import import_module
 
 import pytest
-from bridge.journals.shared.config_rules import no_schema, server_url_problem
 
 from bridge.config import Config, Journal, load_config
 from bridge.config.backends import known
+from bridge.config.backends.rules import no_schema, server_url_problem
 from bridge.core.model.paging import PageLimits
 from bridge.errors import ConfigError, SetupError
 from bridge.journals import registry
-from bridge.journals.memory import MemoryJournal
-from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.ports.backend import Backend
+from tests.doubles.journals import MemoryJournal
+from tests.doubles.journals.database import MemoryDatabase
 
 
 class ToyFactories:
@@ -66,10 +66,8 @@ def _load(folder, keys="url: 'toy://host/shop', layout: bridge") -> Config:
 
 def test_a_backend_from_outside_the_package_is_configured_and_read(toy, tmp_path):
     config = _load(tmp_path)
-    assert (config.journals["orders"].database, config.journals["orders"].strategy) == (
-        "toy",
-        "snapshot",
-    )
+    journal = config.journals["orders"]
+    assert (journal.database, journal.effective_ordering) == ("toy", "snapshot")
     transaction = toy[1].begin()
     transaction.append("order-1", 1, tags=("order",))
     transaction.commit()

@@ -6,11 +6,11 @@ from random import Random
 
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.records import OutboundRecord
-from bridge.journals.memory.database import MemoryDatabase, State, StoredRow
-from bridge.kafka.memory.broker import MemoryBroker, ProducerSession
-from bridge.kafka.memory.broker import _Outcome as Outcome
-from bridge.kafka.memory.broker import _Owner as Owner
-from bridge.kafka.memory.broker import _Transaction as Transaction
+from tests.doubles.journals.database import MemoryDatabase, State, StoredRow
+from tests.doubles.kafka.broker import MemoryBroker, ProducerSession
+from tests.doubles.kafka.broker import _Outcome as Outcome
+from tests.doubles.kafka.broker import _Owner as Owner
+from tests.doubles.kafka.broker import _Transaction as Transaction
 from tests.simulation.oracle import Oracle, number_of
 
 __all__ = ["CURSORS", "HEADS", "PARKED", "CountingDatabase", "SimBroker", "SimDatabase"]

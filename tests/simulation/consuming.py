@@ -10,9 +10,9 @@ from bridge.envelope.inbound import InboundRecord
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.consume.group_consumer import RebalanceListener
-from bridge.kafka.memory.adapters import MemoryTopics
-from bridge.kafka.memory.broker import BrokerError, StoredRecord
 from bridge.projections.worker.ports import PartitionId
+from tests.doubles.kafka.adapters import MemoryTopics
+from tests.doubles.kafka.broker import BrokerError, StoredRecord
 from tests.simulation.cluster import SimBroker
 from tests.simulation.coordinator import Coordinator, UnknownMemberError
 from tests.simulation.network import BrokerLink

@@ -8,7 +8,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.relay.effects import Attached
 from bridge.envelope import cursor_codec
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.memory.gaps import MemoryFence, MemoryGaps
+from tests.doubles.journals.gaps import MemoryFence, MemoryGaps
 from tests.simulation.mutation import Mutation
 
 __all__ = ["GAPS_MUTATIONS"]

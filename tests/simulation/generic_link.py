@@ -7,8 +7,8 @@ from bridge.core.model.rows import JournalRow
 from bridge.journals.gaps.database import TransactionHorizon
 from bridge.journals.generic.database import EmptyHorizon
 from bridge.journals.generic.page_assembly import IdPage, page_by_id
-from bridge.journals.memory.gaps import MemoryGaps
 from bridge.journals.ports.journal import PageLimits
+from tests.doubles.journals.gaps import MemoryGaps
 from tests.simulation.cluster import SimDatabase
 from tests.simulation.network import NetworkModel
 

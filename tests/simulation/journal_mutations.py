@@ -11,13 +11,13 @@ from bridge.core.model.positions import WindowPosition
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Attached
 from bridge.core.relay.machine import RelayMachine
-from bridge.journals.memory import snapshot as memory_journal
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.identity import _MemoryState
-from bridge.journals.memory.snapshot import MemoryJournal
 from bridge.journals.shared.restores import witness
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
+from tests.doubles.journals import snapshot as memory_journal
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.identity import _MemoryState
+from tests.doubles.journals.snapshot import MemoryJournal
 from tests.simulation.mutation import Mutation
 
 __all__ = ["JOURNAL_MUTATIONS", "any_shard_starts_first"]

@@ -4,8 +4,8 @@ from collections.abc import Callable, Collection
 from typing import TypeVar
 
 from bridge.errors import UnavailableError
-from bridge.kafka.memory.broker import BrokerError
 from bridge.relay.shard.runtime import Inbox, Runtime
+from tests.doubles.kafka.broker import BrokerError
 from tests.simulation.coordinator import Coordinator, UnknownMemberError
 
 __all__ = ["SESSION_MS", "SimMembership"]

@@ -22,11 +22,11 @@ from bridge.core.watermark.requests import (
 )
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.gaps import MemoryFence, MemoryGaps
-from bridge.journals.memory.store import MemoryDeletions, MemoryFeed, MemoryUnorderedStore
 from bridge.journals.ports.journal import JournalReader
-from bridge.kafka.memory.broker import (
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.gaps import MemoryFence, MemoryGaps
+from tests.doubles.journals.store import MemoryDeletions, MemoryFeed, MemoryUnorderedStore
+from tests.doubles.kafka.broker import (
     BrokerError,
     MemoryBroker,
     MemoryTopic,

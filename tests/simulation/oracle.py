@@ -21,8 +21,8 @@ from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import OutboundRecord
-from bridge.journals.memory.database import StoredRow
-from bridge.kafka.memory.broker import StoredRecord
+from tests.doubles.journals.database import StoredRow
+from tests.doubles.kafka.broker import StoredRecord
 from tests.simulation.read_model_oracle import ReadModelOracle, Rows
 
 __all__ = ["POISONED", "SUBSCRIBED", "ExpectedRow", "InvariantError", "Oracle", "topic_of"]

@@ -7,7 +7,7 @@ from random import Random
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import transaction_header, transaction_of
-from bridge.kafka.memory.broker import BrokerError, MemoryBroker, ProducerSession
+from tests.doubles.kafka.broker import BrokerError, MemoryBroker, ProducerSession
 from tests.simulation.cluster import CURSORS, SimBroker
 from tests.simulation.oracle import topic_of
 

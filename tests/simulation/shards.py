@@ -13,19 +13,8 @@ from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.memory.snapshot import MemoryJournal
-from bridge.journals.memory.wal import MemoryBinlogJournal, MemoryWalJournal
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
-from bridge.kafka.memory.adapters import (
-    MemoryCursorStore,
-    MemoryHeads,
-    MemoryParkedStore,
-    MemoryPublisher,
-    MemorySiblings,
-    MemoryTopics,
-)
-from bridge.kafka.memory.open_transactions import MemoryTails
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import StateReaders
@@ -35,6 +24,17 @@ from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
 from bridge.relay.shard.transactions.written_cursors import later_witness_of
+from tests.doubles.journals.snapshot import MemoryJournal
+from tests.doubles.journals.wal import MemoryBinlogJournal, MemoryWalJournal
+from tests.doubles.kafka.adapters import (
+    MemoryCursorStore,
+    MemoryHeads,
+    MemoryParkedStore,
+    MemoryPublisher,
+    MemorySiblings,
+    MemoryTopics,
+)
+from tests.doubles.kafka.open_transactions import MemoryTails
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
 from tests.simulation.generic_link import GenericLink
 from tests.simulation.membership import SimMembership

@@ -4,7 +4,7 @@ from collections import Counter
 from itertools import count, takewhile
 from random import Random
 
-from bridge.journals.memory.store import MemoryDeletions
+from tests.doubles.journals.store import MemoryDeletions
 from tests.simulation.cluster import SimDatabase
 from tests.simulation.oracle import POISONED, Oracle, topic_of
 

@@ -8,9 +8,9 @@ from typing import Any, cast
 
 import pytest
 
-from bridge.kafka.memory.broker import BrokerError
 from tests.contracts.consumer import ConsumerContract, ConsumerSubject
 from tests.contracts.membership import SHARDS, GroupSubject, MembershipContract
+from tests.doubles.kafka.broker import BrokerError
 from tests.kafka.memory.test_adapters import MemorySubject
 from tests.simulation.cluster import SimBroker
 from tests.simulation.consuming import SimConsumer

@@ -17,14 +17,14 @@ from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import transaction_of
 from bridge.errors import UnavailableError
-from bridge.kafka.memory.adapters import MemoryCursorStore, MemoryPublisher
-from bridge.kafka.memory.broker import BrokerError, MemoryBroker
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.transactions import lost_records
 from bridge.relay.shard.transactions.lost_records import LostRecordFinder
 from bridge.relay.shard.transactions.open_transactions import OpenTransactions
 from bridge.relay.shard.transactions.recovery import RecoveredState, TransactionRecovery
 from bridge.relay.shard.transactions.stale_reads import StaleReadGuard
+from tests.doubles.kafka.adapters import MemoryCursorStore, MemoryPublisher
+from tests.doubles.kafka.broker import BrokerError, MemoryBroker
 from tests.simulation.mutation import Mutation
 
 __all__ = ["TRANSACTION_MUTATIONS"]

@@ -3,7 +3,7 @@
 from collections import Counter
 from random import Random
 
-from bridge.journals.memory.database import MemoryTransaction
+from tests.doubles.journals.database import MemoryTransaction
 from tests.simulation.cluster import SimDatabase
 from tests.simulation.oracle import POISONED, Oracle, number_of
 from tests.simulation.plan import BY_HEADS, Plan, RandomStreams

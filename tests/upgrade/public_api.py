@@ -1,7 +1,8 @@
 """Describe the public Python API, one line for each name, method, field and parameter.
 
 `python -m tests.upgrade.public_api`, run against a release, prints the list that
-`test_public_api.py` holds later versions to.
+`test_public_api.py` holds later versions to. A name leaves the list only together with an entry in
+the changelog that gives its replacement.
 """
 
 import dataclasses

@@ -1,4 +1,4 @@
-"""Programs written against 0.1.0 to 1.0.0 still find their modules, names and parameters."""
+"""Programs written against 1.1.0's public modules still find their names and parameters."""
 
 import importlib
 from collections import defaultdict
@@ -27,15 +27,3 @@ def test_released_names_and_parameters_exist(module):
 def test_the_manual_lists_each_released_module_and_only_modules_with_public_names():
     assert _RELEASED.keys() <= set(PUBLIC)
     assert [name for name in PUBLIC if not importlib.import_module(name).__all__] == []
-
-
-def test_an_old_module_name_gives_the_same_classes():
-    old = importlib.import_module("bridge.kafka.memory_broker")
-    new = importlib.import_module("bridge.kafka.memory.broker")
-    assert old.MemoryBroker is new.MemoryBroker
-    assert old.LostAnswer is new.LostResponse
-
-
-def test_other_missing_modules_still_fail_to_import():
-    with pytest.raises(ModuleNotFoundError):
-        importlib.import_module("bridge.core.no_such_module")

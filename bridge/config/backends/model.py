@@ -19,7 +19,6 @@ class Capabilities:
             entity's published head in a topic, and the journal cannot be re-anchored.
         reads_log: events come from the transaction log, so their rows may be gone.
         has_slot: a replication slot retains that log.
-        numbers_events: an earlier name of `Journal.is_outbox_from_log`.
         replays_since_init: a new reader finds every event since `bridge init` in commit order, as a
             cut-over from Debezium requires.
     """
@@ -27,7 +26,6 @@ class Capabilities:
     has_commit_order: bool
     reads_log: bool
     has_slot: bool
-    numbers_events: bool
     replays_since_init: bool
 
     @classmethod
@@ -39,7 +37,6 @@ class Capabilities:
             has_commit_order=ordering != "watermark",
             reads_log=ordering in ("wal", "binlog"),
             has_slot=ordering == "wal",
-            numbers_events=journal.is_outbox_from_log,
             replays_since_init=polls_outbox or replays_wal or journal.is_outbox_from_log,
         )
 

@@ -1,7 +1,6 @@
 """Positions in a journal, one type for each ordering.
 
 On every type, ``after_row(place)`` returns the position just after the row with that sort key.
-`behind` and `having_taken` are aliases for programs written against version 0.1.0.
 """
 
 from collections.abc import Sequence
@@ -61,8 +60,6 @@ class BackfillPosition:
         order = "by entity" if self.by_entity else "by time"
         return f"backfill {order}, {_format_after(self.after) or 'at its beginning'}"
 
-    behind = after_row
-
 
 @dataclass(frozen=True, slots=True)
 class WindowPosition:
@@ -95,8 +92,6 @@ class WindowPosition:
         window = f"window {_short(self.old)} to {_short(self.new)}"
         return f"{window}, {_format_after(self.after) or 'at its beginning'}"
 
-    behind = after_row
-
 
 @dataclass(frozen=True, slots=True)
 class SequencePosition:
@@ -110,8 +105,6 @@ class SequencePosition:
 
     def __str__(self) -> str:
         return f"after id {self.after}"
-
-    behind = after_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,9 +178,6 @@ class GapsPosition:
         first = self.missing.ranges[0][0]
         return f"after id {self.highest}, {self.missing.size} ids from {first} on missing"
 
-    behind = after_row
-    having_taken = after_ids
-
 
 @dataclass(frozen=True, slots=True, order=True)
 class WalPosition:
@@ -215,8 +205,6 @@ class WalPosition:
         into = f", after {self.rows} rows of the transaction there" if self.rows else ""
         return f"WAL {self.lsn >> 32:X}/{self.lsn & 0xFFFFFFFF:X}{into}"
 
-    behind = after_row
-
 
 @dataclass(frozen=True, slots=True)
 class BinlogPosition:
@@ -243,8 +231,6 @@ class BinlogPosition:
     def __str__(self) -> str:
         into = f", and {self.rows} rows of the next one" if self.rows else ""
         return f"binary log, after transaction {str(self.taken) or 'none'}{into}"
-
-    behind = after_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,8 +275,6 @@ class WatermarkPosition:
         indexed = f"index {_format_after(self.after) or 'at its beginning'}"
         where = f"change stream after {self.feed}" if self.feed else indexed
         return f"{where}, sweeping after {self.swept!r}" if self.swept else where
-
-    behind = after_row
 
 
 Position = (

@@ -8,10 +8,10 @@ from bridge.core import gaps
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import Page, RowKey
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.memory.database import MemoryDatabase, MemoryTransaction
-from bridge.journals.memory.gaps import MemoryGaps
 from bridge.journals.ports.journal import PageLimits
 from bridge.relay.shard.bounded_journal import BoundedJournal
+from tests.doubles.journals.database import MemoryDatabase, MemoryTransaction
+from tests.doubles.journals.gaps import MemoryGaps
 
 LIMITS = PageLimits(10, 1_000)
 

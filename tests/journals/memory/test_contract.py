@@ -9,16 +9,16 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.core.watermark.planner import WatermarkSettings
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.memory.database import MemoryDatabase, MemoryTransaction
-from bridge.journals.memory.gaps import MemoryGaps
-from bridge.journals.memory.snapshot import MemoryJournal
-from bridge.journals.memory.store import MemoryFeed, MemoryUnorderedStore
-from bridge.journals.memory.wal import MemoryBinlogJournal, MemoryWalJournal
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
 from tests.contracts.journal import JournalContract
 from tests.contracts.journal_subject import APP, NAME, JournalSubject
 from tests.contracts.journal_unordered import ChangeFeedJournalContract, UnorderedJournalContract
+from tests.doubles.journals.database import MemoryDatabase, MemoryTransaction
+from tests.doubles.journals.gaps import MemoryGaps
+from tests.doubles.journals.snapshot import MemoryJournal
+from tests.doubles.journals.store import MemoryFeed, MemoryUnorderedStore
+from tests.doubles.journals.wal import MemoryBinlogJournal, MemoryWalJournal
 from tests.journals.heads import KeptHeads
 
 

@@ -5,9 +5,9 @@ import pytest
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition
 from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.snapshot import MemoryJournal
 from bridge.journals.ports.journal import PageLimits
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.snapshot import MemoryJournal
 
 LIMITS = PageLimits(max_rows=100, max_bytes=1_000)
 

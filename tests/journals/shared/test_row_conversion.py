@@ -17,10 +17,10 @@ from bridge.envelope.records import RowEncoder
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.shared.rows.mapper import RowMapper
 from bridge.journals.shared.rows.page_builder import Content, take_page
-from bridge.kafka.memory.adapters import MemoryTopics
-from bridge.kafka.memory.broker import MemoryBroker
 from bridge.layouts import BRIDGE, THIRD_PARTY_LAYOUTS, TagColumn
 from bridge.relay.shard.topic_catalog import TopicCatalog
+from tests.doubles.kafka.adapters import MemoryTopics
+from tests.doubles.kafka.broker import MemoryBroker
 
 _LAYOUT = replace(THIRD_PARTY_LAYOUTS["message-db"], tags=TagColumn("tags", "json"))
 _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}", exclude=("private",))

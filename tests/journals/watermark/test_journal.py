@@ -4,10 +4,10 @@ from dataclasses import replace
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.sharding import Shard
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.store import MemoryUnorderedStore
 from bridge.journals.watermark.health import UnorderedHealth
 from bridge.journals.watermark.journal import WatermarkJournal
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.store import MemoryUnorderedStore
 from tests.journals.heads import KeptHeads
 from tests.journals.unordered import AT_ONCE
 from tests.logs.capture import capture_logs

@@ -12,14 +12,6 @@ from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.published_heads import HeadRecords, encode_head
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.kafka.memory.adapters import (
-    MemoryCursorStore,
-    MemoryHeads,
-    MemoryParkedStore,
-    MemoryPublisher,
-    MemoryTopics,
-)
-from bridge.kafka.memory.broker import LostResponse, MemoryBroker
 from bridge.relay.shard.topic_catalog import TagTopicAdmin
 from tests.contracts.heads import HeadsContract, HeadsSubject
 from tests.contracts.parked_store import ParkedStoreContract
@@ -30,6 +22,14 @@ from tests.contracts.publisher import (
     Seen,
     a_cursor,
 )
+from tests.doubles.kafka.adapters import (
+    MemoryCursorStore,
+    MemoryHeads,
+    MemoryParkedStore,
+    MemoryPublisher,
+    MemoryTopics,
+)
+from tests.doubles.kafka.broker import LostResponse, MemoryBroker
 
 CURSORS = "cursors"
 

@@ -5,9 +5,6 @@ from collections.abc import Callable, Sequence
 import pytest
 
 from bridge.envelope.records import OutboundRecord
-from bridge.kafka.memory.adapters import MemoryCursorStore, MemoryPublisher
-from bridge.kafka.memory.broker import MemoryBroker
-from bridge.kafka.memory.open_transactions import MemoryTails
 from tests.contracts.missing_markers import (
     CURSORS,
     HELD,
@@ -18,6 +15,9 @@ from tests.contracts.missing_markers import (
     cursor_key,
 )
 from tests.contracts.publisher import Seen
+from tests.doubles.kafka.adapters import MemoryCursorStore, MemoryPublisher
+from tests.doubles.kafka.broker import MemoryBroker
+from tests.doubles.kafka.open_transactions import MemoryTails
 
 _STRUCK = [(HELD, 0), (HELD, 1), (HELD, 2), (CURSORS, 2)]
 

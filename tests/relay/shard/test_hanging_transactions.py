@@ -7,11 +7,11 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.kafka.memory.broker import MemoryBroker
-from bridge.kafka.memory.open_transactions import MemoryTails
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime
+from tests.doubles.kafka.broker import MemoryBroker
+from tests.doubles.kafka.open_transactions import MemoryTails
 
 _TOPICS = [TopicIdentity("shop.a", "", 2)]
 _LIMIT_MS = 30_000

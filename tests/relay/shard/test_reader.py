@@ -28,15 +28,15 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.journal import JournalReader
-from bridge.kafka.memory.adapters import MemoryParkedStore, MemoryTopics
-from bridge.kafka.memory.broker import MemoryBroker
-from bridge.kafka.memory.open_transactions import MemoryTails
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import ParkedStore, StateReaders
 from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from tests.core.relay.harness import committed
+from tests.doubles.kafka.adapters import MemoryParkedStore, MemoryTopics
+from tests.doubles.kafka.broker import MemoryBroker
+from tests.doubles.kafka.open_transactions import MemoryTails
 
 _LETTERS, _PARKED = "shop--orders--dlq", "shop--orders--parked"
 _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")

@@ -6,9 +6,9 @@ import pytest
 
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
-from bridge.kafka.memory.adapters import MemoryTopics
-from bridge.kafka.memory.broker import MemoryBroker
 from bridge.relay.shard.topic_catalog import TopicCatalog
+from tests.doubles.kafka.adapters import MemoryTopics
+from tests.doubles.kafka.broker import MemoryBroker
 
 
 def test_a_grown_topic_keeps_its_known_count_after_the_journal_is_reattached():

@@ -11,12 +11,12 @@ from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import transaction_header, with_transaction_header
-from bridge.kafka.memory.adapters import MemoryCursorStore, MemoryPublisher, MemoryTopics
-from bridge.kafka.memory.broker import MemoryBroker
-from bridge.kafka.memory.open_transactions import MemoryTails
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
 from tests.contracts.publisher import BATCH_BYTES, a_cursor
+from tests.doubles.kafka.adapters import MemoryCursorStore, MemoryPublisher, MemoryTopics
+from tests.doubles.kafka.broker import MemoryBroker
+from tests.doubles.kafka.open_transactions import MemoryTails
 
 CURSORS, PARKED, HEADS = "cursors", "parked", "heads"
 RED, BLUE = "red", "blue"

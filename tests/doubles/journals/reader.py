@@ -8,10 +8,10 @@ from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.identity import MemoryIdentity
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restores.witness import new_token
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.identity import MemoryIdentity
 
 __all__ = ["MemoryReader"]
 

@@ -1,6 +1,6 @@
 """An in-memory Kafka for tests, with the failure modes of a real broker."""
 
-from bridge.kafka.memory.adapters import (
+from tests.doubles.kafka.adapters import (
     MemoryCursorStore,
     MemoryHeads,
     MemoryParkedStore,

@@ -18,8 +18,8 @@ from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.triage import triage
-from bridge.kafka.memory.broker import BrokerError, MemoryBroker, ProducerSession
 from bridge.kafka.produce.transactional import OffsetCheck
+from tests.doubles.kafka.broker import BrokerError, MemoryBroker, ProducerSession
 
 __all__ = [
     "MemoryCursorStore",

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 
 from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.offsets import PartitionId
-from bridge.kafka.memory.adapters import translated_errors
-from bridge.kafka.memory.broker import MemoryBroker, StoredRecord
 from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
+from tests.doubles.kafka.adapters import translated_errors
+from tests.doubles.kafka.broker import MemoryBroker, StoredRecord
 
 __all__ = ["MemoryTails"]
 

@@ -1,5 +1,5 @@
 """In-memory journals for tests, with the failure modes of the real databases."""
 
-from bridge.journals.memory.snapshot import MemoryJournal
+from tests.doubles.journals.snapshot import MemoryJournal
 
 __all__ = ["MemoryJournal"]

@@ -7,8 +7,8 @@ from bridge.core.model.gtids import Gtid, GtidState
 from bridge.core.model.positions import BinlogPosition, Position, SortKey, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
-from bridge.journals.memory.reader import MemoryReader
 from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
+from tests.doubles.journals.reader import MemoryReader
 
 __all__ = ["MemoryBinlogJournal", "MemoryWalJournal"]
 

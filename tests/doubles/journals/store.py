@@ -17,10 +17,10 @@ from bridge.core.watermark.requests import (
     IndexRead,
 )
 from bridge.drivers.failures import not_connected
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.identity import MemoryIdentity
 from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.watermark.store import DeletionReader
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.identity import MemoryIdentity
 
 __all__ = ["MemoryDeletions", "MemoryFeed", "MemoryUnorderedStore"]
 
@@ -104,7 +104,7 @@ class MemoryUnorderedStore:
         feed: MemoryFeed | None = None,
         deletions: MemoryDeletions | None = None,
     ) -> None:
-        self.display_name = self.shown = name  # `shown` is its name in 0.1.0
+        self.display_name = name
         self.indexed = indexed
         self._database = database
         self._feed = feed

@@ -8,11 +8,11 @@ from bridge.core.model.paging import cut_page
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.journals.gaps.database import TransactionHorizon
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.identity import MemoryIdentity
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, SentinelEvent
 from bridge.journals.shared.restores.witness import new_token
+from tests.doubles.journals.database import MemoryDatabase
+from tests.doubles.journals.identity import MemoryIdentity
 
 __all__ = ["MemoryFence", "MemoryGaps"]
 
@@ -39,7 +39,7 @@ class MemoryGaps:
         token: Callable[[], str] = new_token,
         shard: int = 0,
     ) -> None:
-        self.display_name = self.shown = name  # `shown` is its name in 0.1.0
+        self.display_name = name
         self._database = database
         self._relay = (app, name)
         self._identity = MemoryIdentity(self._relay, database, token, shard)

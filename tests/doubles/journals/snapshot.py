@@ -8,8 +8,8 @@ from bridge.core.model.positions import Position, WindowPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.errors import OperatorError
-from bridge.journals.memory.reader import MemoryReader
 from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
+from tests.doubles.journals.reader import MemoryReader
 
 __all__ = ["MemoryJournal"]
 

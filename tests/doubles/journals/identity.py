@@ -4,9 +4,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from bridge.core.model.cursor import JournalIdentity
-from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.ports.state import StateChange
 from bridge.journals.shared.restores.witness import Witness
+from tests.doubles.journals.database import MemoryDatabase
 
 __all__ = ["MemoryIdentity"]
 
