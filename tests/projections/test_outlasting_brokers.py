@@ -3,7 +3,8 @@
 import asyncio
 
 import pytest
-from aiokafka import AIOKafkaClient
+from aiokafka import AIOKafkaClient, AIOKafkaConsumer
+from aiokafka.errors import KafkaError
 from aiokafka.protocol.fetch import FetchRequest
 from aiokafka.record.memory_records import MemoryRecords
 from confluent_kafka import Producer
@@ -96,6 +97,17 @@ def test_a_marker_that_compaction_has_emptied_is_passed(kafka, app, tmp_path):
     wait_until(has_emptied_marker, 120, "the cleaner has emptied the marker")
     catch_up(_collecting(seen), shop.config)
     assert seen[-1] == written[-1]
+
+    # The application's own consumer still behaves as aiokafka does without bridge.
+    with pytest.raises(KafkaError, match="Control batch did not contain any records"):
+        asyncio.run(_read_with_aiokafka(kafka.bootstrap_servers, topic))
+
+
+async def _read_with_aiokafka(servers, topic):
+    options = {"isolation_level": "read_committed", "auto_offset_reset": "earliest"}
+    consumer = AIOKafkaConsumer(topic, bootstrap_servers=servers, **options)
+    async with asyncio.timeout(60), consumer:
+        return [record async for record in consumer]
 
 
 def _has_empty_control_batch(servers, topic):

@@ -6,8 +6,9 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
+from aiokafka import AIOKafkaConsumer
 from aiokafka.abc import AbstractTokenProvider
-from aiokafka.consumer.fetcher import PartitionRecords
+from aiokafka.consumer.fetcher import FetchResult
 from aiokafka.errors import (
     GroupAuthorizationFailedError,
     KafkaConnectionError,
@@ -36,9 +37,9 @@ from bridge.kafka.client.tls import TLS_PROPERTIES, tls_context
 
 __all__ = [
     "SUPPORTED_PROPERTIES",
+    "MarkerTolerantConsumer",
     "client_options",
     "connect",
-    "tolerate_emptied_markers",
     "translated_errors",
 ]
 
@@ -131,18 +132,31 @@ async def connect(bootstrap: Coroutine[Any, Any, None], settings: KafkaSettings)
         raise error
 
 
-def tolerate_emptied_markers() -> None:
-    """Let all consumers of this process read past a transaction marker that compaction has emptied.
+class MarkerTolerantConsumer(AIOKafkaConsumer):  # type: ignore[misc]
+    """Reads past a transaction marker that compaction has emptied. Subscribe it after `start`.
 
     The log cleaner keeps a producer's last batch without its record (KAFKA-7467). Java's consumer
-    skips it. aiokafka raises an error at that offset, for ever, and offers no hook.
+    skips it. aiokafka raises an error at that offset, for ever, and offers no hook. Only this
+    consumer's own objects are changed, because the application may use aiokafka too.
     """
 
-    def is_abort_marker(_: object, batch: Any) -> bool:
-        marker = next(batch, None)
-        return marker is not None and ControlRecord.parse(marker.key) == ABORT_MARKER
+    async def start(self) -> None:
+        await super().start()
+        self._fetcher._records = _FetchedByPartition()
 
-    PartitionRecords._contains_abort_marker = is_abort_marker
+
+class _FetchedByPartition(dict[Any, Any]):
+    """The fetcher's buffer, through which each response passes before its batches are read."""
+
+    def __setitem__(self, partition: Any, fetched: Any) -> None:
+        if isinstance(fetched, FetchResult):  # or an error
+            fetched._partition_records._contains_abort_marker = _is_abort_marker
+        super().__setitem__(partition, fetched)
+
+
+def _is_abort_marker(batch: Any) -> bool:
+    marker = next(batch, None)
+    return marker is not None and ControlRecord.parse(marker.key) == ABORT_MARKER
 
 
 @contextmanager

@@ -9,15 +9,15 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, Protocol
 
-from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
+from aiokafka import ConsumerRebalanceListener, TopicPartition
 from aiokafka.errors import IllegalStateError, KafkaError, NoOffsetForPartitionError
 
 from bridge.envelope.inbound import InboundRecord
 from bridge.errors import BridgeError
 from bridge.kafka.client.aiokafka_adapter import (
+    MarkerTolerantConsumer,
     client_options,
     connect,
-    tolerate_emptied_markers,
     translated_errors,
 )
 from bridge.kafka.client.deadline import STOP_GRACE_S
@@ -91,10 +91,9 @@ class GroupConsumer:
 
     async def start(self, listener: RebalanceListener) -> None:
         """Connect."""
-        tolerate_emptied_markers()
         self._listener = _Rebalances(listener)
         # Created here, because the client is bound to the event loop that creates it.
-        self._consumer = AIOKafkaConsumer(
+        self._consumer = MarkerTolerantConsumer(
             bootstrap_servers=self._settings.addresses,
             group_id=self.group,
             isolation_level="read_committed",
