@@ -1,6 +1,7 @@
 # The base must provide Python 3.11 or newer with venv and pip, and glibc.
 ARG BASE=python:3.11-slim-bookworm
-# 1 adds mysqlclient, which needs a Debian base. It is under the GPL, so it is left out by default.
+# 1 adds mysqlclient, for URLs that begin with mysql+mysqldb://. It needs a Debian base, and is
+# under the GPL, so it is left out by default.
 ARG MYSQLCLIENT=0
 
 FROM ${BASE} AS build

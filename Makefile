@@ -160,12 +160,13 @@ test-consumers: setup
 	@command -v javac >/dev/null || { set -- default-jdk-headless; $(INSTALL); }
 	$(BIN)/pytest -ra tests/consumers
 
-# The tests of MariaDB with the other driver, which needs a compiler and is used if it is installed.
+# The tests of MariaDB with the other driver, which needs a compiler. The URLs then name it.
 test-mysqlclient: setup
 	@$(MAKE) --no-print-directory compiled
 	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
 	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
-	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/ops/test_mysql.py
+	BRIDGE_TEST_MYSQLCLIENT=1 PYTHONPATH=$(abspath $(VENV))/mysqlclient \
+	  $(PYTEST) -m 'not slow' tests/journals/mysql tests/ops/test_mysql.py
 
 # Simulates SEEDS seeds, on all cores; a failing one prints the command that replays it.
 # `make simulate SEED=17` runs one; STEPS, RELAYS, SHARDS, ORDERING, WRITERS … narrow it down.

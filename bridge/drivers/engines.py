@@ -1,6 +1,7 @@
 """Gives SQLAlchemy engines the time limits and the error classification of their drivers."""
 
 from contextlib import closing
+from importlib import import_module
 from typing import Any
 
 from sqlalchemy import URL, Dialect, Engine, event
@@ -8,7 +9,7 @@ from sqlalchemy import URL, Dialect, Engine, event
 from bridge.drivers import mysql
 from bridge.drivers.extras import require_driver
 from bridge.drivers.session_settings import mysql_settings
-from bridge.errors import BridgeError
+from bridge.errors import BridgeError, SetupError
 
 __all__ = ["MYSQL_PACKAGES", "connection_error", "limit_waits", "require_extra", "set_up_mysql"]
 
@@ -19,10 +20,19 @@ _EXTRA_OF_DRIVER = {"asyncmy": "mysql", "psycopg": "postgres", "pymysql": "mysql
 
 
 def require_extra(url: URL) -> None:
-    """Raise `SetupError` if the URL names the driver of an extra that is not installed."""
+    """Raise `SetupError` if the URL names a missing driver: an extra's, or mysqlclient."""
     driver = url.drivername.partition("+")[2]
     if driver in _EXTRA_OF_DRIVER:
         require_driver(driver, _EXTRA_OF_DRIVER[driver])
+    elif driver == "mysqldb":
+        try:
+            import_module("MySQLdb")
+        except ImportError as e:
+            raise SetupError(
+                f"{url.drivername}:// needs the package mysqlclient, which is not installed: {e}",
+                "run `pip install mysqlclient`, or remove +mysqldb from the URL to use PyMySQL",
+                code="extra-missing",
+            ) from None
 
 
 def limit_waits(engine: Engine) -> None:

@@ -1,17 +1,10 @@
 """Checks that the optional driver of a database is installed."""
 
 from importlib import import_module
-from importlib.util import find_spec
 
 from bridge.errors import SetupError
 
-__all__ = ["mysql_driver", "require_driver"]
-
-
-def mysql_driver() -> str:
-    """Return SQLAlchemy's name of the MySQL driver to use: mysqlclient if it is installed."""
-    found = find_spec("MySQLdb")  # after `install_as_MySQLdb` this finds PyMySQL
-    return "mysqldb" if found and found.name == "MySQLdb" else "pymysql"
+__all__ = ["require_driver"]
 
 
 def require_driver(module: str, extra: str) -> None:

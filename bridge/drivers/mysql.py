@@ -50,7 +50,8 @@ def connect(driver: Any, options: Mapping[str, Any]) -> Any:
     except (TypeError, ValueError) as e:
         raise ConfigError(
             f"MySQL: an option in the URL is not supported by {driver.__name__}: {e}",
-            "correct the URL's query parameters; mysql+pymysql:// chooses PyMySQL",
+            "correct the URL's query parameters; mysql:// and the binary log use PyMySQL, and "
+            "mysql+mysqldb:// uses mysqlclient",
         ) from None
 
 

@@ -15,13 +15,18 @@ _POSTGRES: Final = re.compile(
 )
 _HOST: Final = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>[^:\]]*))?")
 _BY_BACKEND: Final = ("mariadb", "mysql", "postgresql", "sqlite")
-"""bridge chooses its own driver for these, whichever the application uses."""
+"""bridge chooses its own driver for these, unless the application uses mysqlclient."""
+
+_DEFAULT_DRIVERS: Final = {"mariadb": "pymysql", "mysql": "pymysql", "postgresql": "psycopg"}
+"""Those of bridge's extras. SQLAlchemy's defaults are others."""
 
 
 def journal_url(url: URL) -> str:
     """Return an application's URL as the `url` of a journal, with its password."""
     backend = url.get_backend_name()
-    url = url.set(drivername=backend) if backend in _BY_BACKEND else url
+    # The URL may have options that only mysqlclient takes.
+    if backend in _BY_BACKEND and not url.drivername.endswith("+mysqldb"):
+        url = url.set(drivername=backend)
     location, mark, query = url.render_as_string(hide_password=False).partition("?")
     if backend == "postgresql":  # SQLAlchemy writes a space as a plus sign
         query = query.replace("+", "%20")
@@ -30,6 +35,8 @@ def journal_url(url: URL) -> str:
 
 def sqlalchemy_url(given: str | URL, what: str) -> URL:
     """Parse a URL, also with libpq's ``postgres://`` and ``host:port,host:port``.
+
+    A scheme without a driver gets the one of bridge's extra.
 
     Args:
         what: names the URL in an error.
@@ -44,7 +51,10 @@ def sqlalchemy_url(given: str | URL, what: str) -> URL:
         raise ConfigError(
             f"{what} cannot be understood", "give one like postgresql://user@host:5432/database"
         ) from None
-    return url.set(drivername=re.sub(r"^postgres\b", "postgresql", url.drivername))
+    backend, _, driver = url.drivername.lower().partition("+")
+    backend = "postgresql" if backend == "postgres" else backend
+    driver = driver or _DEFAULT_DRIVERS.get(backend, "")
+    return url.set(drivername=f"{backend}+{driver}" if driver else backend)
 
 
 def _hosts_as_options(url: str) -> str | URL:

@@ -13,9 +13,9 @@ from django.core.management import call_command
 from django.db import connections
 
 from bridge.core.model.backoff import Backoff
-from bridge.drivers.extras import mysql_driver
 from tests.django import settings as project
 from tests.projections.stores.databases import url_of
+from tests.services.mysql import USES_MYSQLCLIENT
 
 if not settings.configured:
     settings.configure(**{name: value for name, value in vars(project).items() if name.isupper()})
@@ -43,7 +43,7 @@ def use(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., None]]:
 
     def use(**databases: dict[str, Any]) -> None:
         _disconnect()
-        if mysql_driver() == "pymysql":
+        if not USES_MYSQLCLIENT:
             monkeypatch.setitem(sys.modules, "MySQLdb", pymysql)  # as install_as_MySQLdb does
         monkeypatch.setattr(connections, "settings", connections.configure_settings(databases))
 

@@ -4,7 +4,9 @@ import subprocess
 import sys
 
 import pytest
+from sqlalchemy import make_url
 
+from bridge.drivers.urls import journal_url
 from bridge.errors import SetupError
 from tests.drivers.probes import counter, init, store, verify
 
@@ -14,6 +16,8 @@ from tests.drivers.probes import counter, init, store, verify
     [
         ("postgres://db.test/shop", "psycopg", "postgres", [init, verify, counter, store]),
         ("generic+postgresql://db.test/shop", "psycopg", "postgres", [init, verify]),
+        ("mysql://db.test/shop", "pymysql", "mysql", [init, verify, counter]),
+        ("generic+mariadb://db.test/shop", "pymysql", "mysql", [init, verify]),
         ("mysql+pymysql://db.test/shop", "pymysql", "mysql", [init, verify, counter]),
         ("cassandra://db.test/shop", "cassandra", "cassandra", [init, verify]),
         ("mongodb://db.test/shop", "pymongo", "mongodb", [init, verify]),
@@ -28,6 +32,23 @@ def test_the_extra_is_named(url, module, extra, probes, monkeypatch):
         with pytest.raises(SetupError, match=rf"journal-bridge\[{extra}\]") as raised:
             probe(url)
         assert raised.value.code == "extra-missing"
+
+
+@pytest.mark.parametrize("scheme", ["mysql+mysqldb", "mariadb+mysqldb", "generic+mysql+mysqldb"])
+def test_a_url_that_names_mysqlclient_needs_it(scheme, monkeypatch):
+    monkeypatch.setitem(sys.modules, "MySQLdb", None)
+    for probe in (init, verify):
+        with pytest.raises(SetupError, match="pip install mysqlclient") as raised:
+            probe(f"{scheme}://db.test/shop")
+        assert raised.value.code == "extra-missing"
+
+
+@pytest.mark.parametrize(
+    ("given", "scheme"),
+    [("mysql+mysqldb", "mysql+mysqldb"), ("mysql+pymysql", "mysql"), ("mysql+asyncmy", "mysql")],
+)
+def test_the_journal_of_an_application_keeps_only_mysqlclient(given, scheme):
+    assert journal_url(make_url(f"{given}://db.test/shop")) == f"{scheme}://db.test/shop"
 
 
 def test_no_command_imports_a_driver_before_it_is_checked():

@@ -33,7 +33,7 @@ def schema_dump(url: str, *options: str, data: bool = False) -> str:
         return _of_sqlite(url.removeprefix("sqlite:///"))
     return (
         _of_mysql(url)
-        if url.startswith("mysql:")
+        if url.startswith("mysql")
         else _of_postgres(url, *options, "--inserts" if data else "--schema-only")
     )
 

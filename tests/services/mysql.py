@@ -4,7 +4,6 @@ import os
 import uuid
 from collections.abc import Mapping
 from contextlib import suppress
-from importlib.util import find_spec
 from types import TracebackType
 from typing import Any, Protocol, Self, TypeAlias
 from urllib.parse import unquote, urlsplit, urlunsplit
@@ -18,6 +17,7 @@ from tests.waiting import wait_until
 
 __all__ = [
     "READABLE_LOG",
+    "USES_MYSQLCLIENT",
     "MysqlFactory",
     "MysqlServer",
     "connect_mysql",
@@ -40,12 +40,17 @@ _FOLLOW_MYSQL = (
     " SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1"
 )
 
+USES_MYSQLCLIENT = os.environ.get("BRIDGE_TEST_MYSQLCLIENT") == "1"
+"""Whether the URLs of local servers name mysqlclient."""
+
 MysqlConnection: TypeAlias = "pymysql.Connection[Any]"
 
 
 def local_url(port: int) -> str:
     """Return a local server's URL. PyMySQL would read all certificates for each connection."""
-    return f"mysql://root@127.0.0.1:{port}" + ("" if find_spec("MySQLdb") else "?ssl_disabled=true")
+    if USES_MYSQLCLIENT:
+        return f"mysql+mysqldb://root@127.0.0.1:{port}"
+    return f"mysql://root@127.0.0.1:{port}?ssl_disabled=true"
 
 
 def database_of(url: str) -> str:

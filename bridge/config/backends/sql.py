@@ -16,7 +16,6 @@ from bridge.config.backends.rules import (
 )
 from bridge.config.journal_keys import JournalKeys
 from bridge.config.section import Violation
-from bridge.drivers.extras import mysql_driver
 from bridge.layouts import THIRD_PARTY_LAYOUTS, TagTable
 
 __all__ = ["GENERIC", "GENERIC_PREFIX", "MYSQL", "POSTGRES", "SQLITE", "has_dialect"]
@@ -73,8 +72,8 @@ POSTGRES: Final = Backend(
 
 
 def _mysql_drivers(journal: JournalKeys) -> list[str]:
-    client = ["pymysql"] if mysql_driver() == "pymysql" else []
-    return [*client, "pymysqlreplication"] if journal.ordering == "binlog" else client
+    """Return the binary log's modules. Each session checks the driver that its URL names."""
+    return ["pymysql", "pymysqlreplication"] if journal.ordering == "binlog" else []
 
 
 def _mysql_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
@@ -105,7 +104,10 @@ def _mysql_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
 MYSQL: Final = Backend(
     name="mysql",
     title="MySQL and MariaDB",
-    schemes=("mysql", "mysql+pymysql", "mariadb", "mariadb+pymysql"),
+    schemes=(
+        *("mysql", "mysql+pymysql", "mysql+mysqldb"),
+        *("mariadb", "mariadb+pymysql", "mariadb+mysqldb"),
+    ),
     example_url="mysql://user@host/database, mariadb://user@host/database",
     orderings=("gaps", "binlog", "counter"),
     layouts=(

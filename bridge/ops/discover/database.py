@@ -28,7 +28,6 @@ from sqlalchemy.sql import ColumnElement, quoted_name
 from bridge.config.backends.known import backend_of, url_problem
 from bridge.core.model.gtids import gtid_tag
 from bridge.drivers.engines import connection_error, limit_waits, require_extra, set_up_mysql
-from bridge.drivers.extras import mysql_driver
 from bridge.drivers.failures import outage, refused
 from bridge.drivers.session_settings import POSTGRES_DEFAULTS, TEXT_FORMS, local_settings
 from bridge.drivers.urls import sqlalchemy_url
@@ -114,13 +113,12 @@ class DatabaseSurvey:
             raise ConfigError(f"DATABASE_URL {problem}")
         self._backend = backend_of(url)
         self.dialect = self._backend.name
-        drivers = {"postgresql": "psycopg", "mysql": mysql_driver(), "sqlite": "pysqlite"}
-        if (name := self.dialect) not in drivers:
+        if (name := self.dialect) not in ("postgresql", "mysql", "sqlite"):
             what = f"discover does not support {self._backend.title}"
             raise SetupError(what, "write bridge.yaml by hand", code="unsupported")
         parsed = sqlalchemy_url(url, "DATABASE_URL")
-        driver = parsed.drivername.partition("+")[2].lower() or drivers[name]
-        parsed = parsed.set(drivername=f"{name}+{driver}")
+        # The dialect `mysql` serves both products, whichever the URL names.
+        parsed = parsed.set(drivername=f"{name}+{parsed.get_driver_name()}")
         require_extra(parsed)
         self.name = parsed.database or ""
         if name == "sqlite" and not Path(self.name).is_file():  # connecting would create it

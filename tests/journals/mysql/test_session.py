@@ -18,6 +18,14 @@ def _refused(url: str) -> str:
     return f"{type(caught.value).__name__}: {caught.value}"
 
 
+def test_the_url_chooses_the_driver(mysql_url: str) -> None:
+    plain = mysql_url.replace("+mysqldb", "")
+    drivers = {mysql_url: "MySQLdb", plain: "pymysql"}  # two URLs in `make test-mysqlclient`
+    for url, driver in drivers.items():
+        with connect(url, "testing") as session:
+            assert session._driver.__name__ == driver
+
+
 def test_any_password_works_and_no_error_shows_it(mysql: MysqlServer, mysql_url: str) -> None:
     name = database_of(mysql_url)
     place = f"127.0.0.1:{mysql.port}/{name}"

@@ -11,7 +11,6 @@ from sqlalchemy.engine import URL
 
 from bridge.drivers import mysql
 from bridge.drivers.engines import require_extra
-from bridge.drivers.extras import mysql_driver
 from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.session_settings import mysql_settings
@@ -53,17 +52,10 @@ class MysqlSession:
         self._waiting = silence.waiting if silence else nullcontext
         self._url = journal_url
         self._doing = doing
-        url = _with_driver(sqlalchemy_url(journal_url, "the journal's URL"))
+        url = sqlalchemy_url(journal_url, "the journal's URL")
         self._key = url.render_as_string()
         require_extra(url)
-        try:
-            self._driver: Any = url.get_dialect().import_dbapi()
-        except ImportError:
-            raise ConfigError(
-                f"the driver of {url.drivername} is not installed",
-                "install it, or write mysql+pymysql:// for the driver of the extra `mysql`",
-                code="extra-missing",
-            ) from None
+        self._driver: Any = url.get_dialect().import_dbapi()
         options = {**connect_options(url), "charset": "utf8mb4", "autocommit": True}
         if silence:
             options.setdefault("read_timeout", math.ceil(silence.limit_s))
@@ -186,8 +178,7 @@ def connect(url: str, doing: str, silence: LogSilence | None = None) -> MysqlSes
     """Open a session, with the URL's current credentials.
 
     Args:
-        url: ``mysql://`` and ``mariadb://`` use mysqlclient if it is installed, and else PyMySQL.
-            ``mysql+pymysql://`` always uses PyMySQL.
+        url: ``mysql://`` and ``mariadb://`` use PyMySQL, and ``mysql+mysqldb://`` mysqlclient.
         doing, silence: see `MysqlSession`.
     """
     return MysqlSession(current_url(url), doing, silence)
@@ -206,10 +197,6 @@ def connect_options(url: URL) -> Mapping[str, Any]:
             f"MySQL: an option in the URL has a wrong value: {e}",
             "correct the URL's query string",
         ) from None
-
-
-def _with_driver(url: URL) -> URL:
-    return url if "+" in url.drivername else url.set(drivername=f"mysql+{mysql_driver()}")
 
 
 def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError:
