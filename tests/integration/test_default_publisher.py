@@ -17,16 +17,16 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from bridge.config.security import KafkaSecurity
+from bridge.core.relay.effects import Verdict
 from bridge.kafka.acl.probe import denied_acls
 from bridge.kafka.acl.required import Acl, Resource
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
-from bridge.kafka.client import oauth_tokens
+from bridge.kafka.client import oauth_tokens, tls
 from bridge.kafka.client.listeners import certificate_error
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.produce.bulk.connections import Connections
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
-from bridge.kafka.produce.choice import bulk_properties, choose_publisher
+from bridge.kafka.produce.choice import bulk_properties
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.state_partition import StatePartition
 from tests.hostile.relays import Relay
@@ -34,7 +34,6 @@ from tests.integration.proxy import Api, Proxy
 from tests.integration.test_secured_kafka import Shop, connect_aiokafka, connections
 from tests.kafka.produce import publish_once
 from tests.kafka.test_contract import read_committed
-from tests.services.certificates import Identity
 from tests.services.ports import reserve_port
 from tests.services.secured_kafka import PASSWORD, start_secured_kafka, token_endpoint
 from tests.waiting import wait_until
@@ -208,30 +207,32 @@ def test_a_projection_connects_with_the_properties_of_consumers(secured_kafka):
     connect_aiokafka(KafkaSettings(secured_kafka.address("PLAINTEXT"), _FOR_CONSUMERS))
 
 
-def _distrust(monkeypatch):
-    """Make Python alone distrust the broker, as another build of OpenSSL can."""
-    other = {"security.protocol": "SSL", "ssl.ca.pem": Identity("other-ca").certificate_pem}
-    create = Connections.__init__
-    monkeypatch.setattr(
-        Connections,
-        "__init__",
-        lambda self, settings, throttling: create(
-            self, KafkaSettings(settings.bootstrap_servers, other), throttling
-        ),
-    )
+@pytest.mark.parametrize("remedy", ["ssl.ca.location", "kafka.publisher: librdkafka"])
+def test_each_remedy_for_an_error_of_pythons_tls_works(
+    secured_kafka, tmp_path, app, cursors, monkeypatch, remedy
+):
+    """Only librdkafka finds the CA among the system's, as another build of OpenSSL can."""
+    servers, trusting = connections(secured_kafka, tmp_path)["TLS"]
+    monkeypatch.setenv("SSL_CERT_FILE", trusting["ssl.ca.location"])
+    monkeypatch.setattr(tls._Context, "load_default_certs", lambda _: None)
+    wanted, properties = "auto", {"security.protocol": "SSL"}
+    bridge = Shop(tmp_path, app, servers, properties).bridge
 
+    checked = bridge.end_of_call("check", "--connect")
+    assert checked.code != 0
+    assert remedy in checked.out
+    with closing(BulkPublisher(KafkaSettings(servers, properties), app, cursors, 0, b"")) as bulk:
+        failure = bulk.open(_BATCH_BYTES)
+    assert (failure.verdict, failure.error.code) == (Verdict.STOP, "kafka-tls")
+    assert remedy in failure.error.hint
 
-def test_check_connects_the_publisher_of_the_relay(secured_kafka, tmp_path, app, monkeypatch):
-    servers, properties = connections(secured_kafka, tmp_path)["TLS"]
-    shop = Shop(tmp_path, app, servers, properties)
-    _distrust(monkeypatch)
-    assert choose_publisher("auto", KafkaSettings(servers, properties))[0] is KafkaPublisher
-    assert "publisher librdkafka instead" in shop.bridge.call("check", "--connect")
-
-    monkeypatch.setattr(BulkPublisher, "WARM_TIMEOUT_S", 0.5)
-    bulk = shop.bridge.but_for("kafka.publisher", "bulk", "bulk").end_of_call("check", "--connect")
-    assert bulk.code != 0
-    assert "connecting the producer" in bulk.out
+    if remedy == "ssl.ca.location":
+        properties, kind = trusting, "BulkPublisher"
+    else:
+        wanted, kind = "librdkafka", "KafkaPublisher"
+    kafka = {"bootstrap_servers": servers, "properties": properties, "publisher": wanted}
+    bridge.but_for("kafka", kafka, "fixed").call("check", "--connect")
+    assert publish_once.publish(wanted, cursors, "fixed", servers, properties) == [kind, None]
 
 
 @pytest.mark.parametrize("wanted", ["bulk", "librdkafka"])

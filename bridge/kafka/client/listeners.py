@@ -13,7 +13,12 @@ from bridge.config.security import KafkaSecurity
 from bridge.errors import SetupError
 from bridge.kafka.client.tls import tls_context, trust
 
-__all__ = ["certificate_error", "client_certificate_error", "listener_error"]
+__all__ = [
+    "certificate_error",
+    "client_certificate_error",
+    "listener_error",
+    "rejected_certificate",
+]
 
 _TIMEOUT_S = 2.0
 
@@ -73,21 +78,26 @@ def certificate_error(address: str, security: KafkaSecurity) -> SetupError | Non
     try:
         _connect(address, tls_context(security)).close()
     except ssl.SSLCertVerificationError as e:
-        what = f"Kafka: the certificate of broker {address} is rejected: {e.verify_message}"
-        if e.verify_code in _OTHER_HOST:
-            hint = (
-                "use a host name that the certificate lists, in kafka.bootstrap_servers and in the "
-                "broker's advertised.listeners"
-            )
-            return SetupError(what, hint, code="kafka-host")
-        if e.verify_code in _NOT_VALID_NOW:
-            hint = "renew the certificate of the broker or its CA, or correct this host's clock"
-        else:
-            hint = "set ssl.ca.location or ssl.ca.pem to the CA that signed it"
-        return SetupError(what, hint, code="kafka-tls")
+        return rejected_certificate(address, e)
     except OSError:
         return None
     return None
+
+
+def rejected_certificate(address: str, error: ssl.SSLCertVerificationError) -> SetupError:
+    """Return the error for a broker's certificate that Python's TLS has rejected."""
+    what = f"Kafka: the certificate of broker {address} is rejected: {error.verify_message}"
+    if error.verify_code in _OTHER_HOST:
+        hint = (
+            "use a host name that the certificate lists, in kafka.bootstrap_servers and in the "
+            "broker's advertised.listeners"
+        )
+        return SetupError(what, hint, code="kafka-host")
+    if error.verify_code in _NOT_VALID_NOW:
+        hint = "renew the certificate of the broker or its CA, or correct this host's clock"
+    else:
+        hint = "set ssl.ca.location or ssl.ca.pem to the CA that signed it"
+    return SetupError(what, hint, code="kafka-tls")
 
 
 def client_certificate_error(address: str, security: KafkaSecurity, text: str) -> SetupError | None:

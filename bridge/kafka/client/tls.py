@@ -161,5 +161,6 @@ def _naming(names: str) -> Iterator[None]:
     except (OSError, TypeError, ValueError) as e:  # TypeError: an encrypted key without a password
         raise ConfigError(
             f"kafka.properties: {names} cannot be used: {e}",
-            "check its path, its format (PEM; PKCS#12 for a keystore) and its password",
+            "check its path, its format (PEM; PKCS#12 for a keystore) and its password; for a "
+            "relay, `kafka.publisher: librdkafka` reads it without Python's TLS",
         ) from e

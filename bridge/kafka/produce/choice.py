@@ -67,7 +67,7 @@ def bulk_properties() -> frozenset[str]:
 
 
 def librdkafka_reason(wanted: _Wanted, settings: KafkaSettings) -> str | None:
-    """Return why librdkafka is to publish; None if bulk is. It connects to nothing.
+    """Return why librdkafka is to publish; None if bulk is. Only the configuration decides.
 
     Raises:
         ConfigError: `bulk` is wanted, and would ignore a property.
@@ -84,18 +84,11 @@ def librdkafka_reason(wanted: _Wanted, settings: KafkaSettings) -> str | None:
 def choose_publisher(
     wanted: _Wanted, settings: KafkaSettings
 ) -> tuple[type[TransactionalPublisher], str | None]:
-    """Return the publisher's class, and why if it is librdkafka's. Raises as `librdkafka_reason`.
-
-    With TLS, `auto` tries a connection: Python and librdkafka have their own builds of OpenSSL, and
-    may look for the system's CAs in other places.
-    """
+    """Return the publisher, and why if it is librdkafka's. Raises as `librdkafka_reason`."""
     if reason := librdkafka_reason(wanted, settings):
         return KafkaPublisher, reason
     from bridge.kafka.produce.bulk.publisher import BulkPublisher
 
-    may_differ = wanted == "auto" and (settings.security.uses_tls or settings.security.uses_oidc)
-    if may_differ and (error := BulkPublisher(settings, "", "", 0, b"").tls_error()):
-        return KafkaPublisher, f"Python's TLS cannot connect: {error}"
     return BulkPublisher, None
 
 
@@ -117,16 +110,10 @@ def _chosen(
 
 
 def _obstacle(settings: KafkaSettings, *, requested: bool) -> str | None:
-    from bridge.kafka.client.aiokafka_adapter import client_options
-
     security = settings.security
     others = security.properties.keys() - bulk_properties()
     if names := sorted(others - _ONLY_ON_REQUEST if requested else others):
         return f"only librdkafka supports {', '.join(names)}"
     if security.mechanism == "GSSAPI" and not (requested and find_spec("gssapi")):
         return "Kerberos needs librdkafka, or kafka.publisher bulk with the package gssapi"
-    try:
-        client_options(settings.properties, settings.bootstrap_servers)
-    except ConfigError as e:
-        return e.what
     return None

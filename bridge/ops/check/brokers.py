@@ -9,7 +9,7 @@ from bridge.kafka.acl.probe import denied_acls
 from bridge.kafka.acl.required import Acl, Resource, required_acls
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.settings import TRANSACTION_TIMEOUT_MS
-from bridge.kafka.produce.choice import choose_publisher, librdkafka_reason
+from bridge.kafka.produce.choice import choose_publisher
 from bridge.ops.check.result import CheckResult
 from bridge.ops.context import JournalContext
 
@@ -79,14 +79,10 @@ def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckR
         yield CheckResult("error", ABOUT, what, "raise it")
 
 
-def check_publisher(context: JournalContext) -> Iterator[CheckResult]:
+def check_publisher(context: JournalContext) -> None:
     """Connect the publisher that the relay will choose, as a standby does: it fences no relay."""
     settings, wanted = context.brokers.settings, context.config.kafka.publisher
-    kind, reason = choose_publisher(wanted, settings)
-    if reason != librdkafka_reason(wanted, settings):  # the offline check has named the other
-        yield CheckResult(
-            "ok", f"journal {context.name}", f"publisher librdkafka instead: {reason}"
-        )
+    kind, _ = choose_publisher(wanted, settings)
     app = context.config.app
     name, topic = f"{app}--{context.name}--0", cursor_topic_name(app, context.name)
     publisher = kind(settings, name, topic, 0, b"")
@@ -111,7 +107,10 @@ def check_acls(
         denied = denied_acls(
             context.brokers.settings, tests, f"{context.config.app}--{context.name}--0"
         )
-    except ConfigError as e:
+    except (ConfigError, SetupError) as e:
+        # The probe uses Python's TLS, which a relay with librdkafka's publisher does without.
+        if isinstance(e, SetupError) and e.code != "kafka-tls":
+            raise
         yield CheckResult("warning", about, f"ACLs were not tested: {e.what}", e.hint)
         return
     for acl in denied:

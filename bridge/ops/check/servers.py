@@ -122,7 +122,7 @@ class _JournalTopics:
         with closing(open_journal_health(self._context)) as health:
             tags = health.tags(TAG_ROWS, 10 * self._context.config.topics.max_topics)
             tag_topics = set(self._names.of_tags(tuple(tags)))
-            yield from check_publisher(self._context)
+            check_publisher(self._context)
             acls = list(check_acls(self._context, tag_topics, self._context.topics.existing()))
             yield from acls
             if any(check.level == "error" for check in acls):

@@ -75,7 +75,9 @@ def test_bulk_logs_in_with_kerberos_only_on_request_and_with_its_package(monkeyp
         _chosen("bulk", kerberos)
 
 
-@pytest.mark.parametrize(("error", "kind"), [("unknown CA", KafkaPublisher), (None, BulkPublisher)])
-def test_librdkafka_stays_if_python_does_not_trust_the_brokers(monkeypatch, error, kind):
-    monkeypatch.setattr(BulkPublisher, "tls_error", lambda _: error)
-    assert _chosen("auto", {"security.protocol": "SSL"})[0] is kind
+def test_no_file_changes_the_choice_and_the_error_names_the_other_publisher(tmp_path):
+    properties = {"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "ca.pem")}
+    assert _chosen("auto", properties)[0] is BulkPublisher
+    with pytest.raises(ConfigError, match=r"ssl\.ca\.\* cannot be used") as raised:
+        BulkPublisher(KafkaSettings("127.0.0.1:1", properties), "id", "", 0, b"").warm(1)
+    assert "`kafka.publisher: librdkafka`" in raised.value.hint

@@ -13,8 +13,10 @@ from aiokafka.conn import AIOKafkaConnection
 from confluent_kafka import KafkaError, KafkaException
 
 from bridge.core.model.backoff import Backoff
-from bridge.errors import BridgeError
+from bridge.errors import BridgeError, SetupError
 from bridge.kafka.client.aiokafka_adapter import client_options
+from bridge.kafka.client.errors import outage
+from bridge.kafka.client.listeners import rejected_certificate
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.throttling import Throttling
 
@@ -46,6 +48,8 @@ _NEXT_BOOTSTRAP_S = 0.25
 
 _NEXT_BROKER_S = 1.0
 """The same if a broker is connected already. It must not win just because it needs no login."""
+
+_OTHER_TLS = "set `kafka.publisher: librdkafka`, which does not use Python's TLS"
 
 _LOOP_TURNS = 5
 """The turns of the event loop from a socket's reset to a closed connection."""
@@ -119,6 +123,7 @@ class _Failure(NamedTuple):
     attempts: int
     retry_at_s: float
     text: str
+    tls_error: BridgeError | None
 
 
 class _Connection(AIOKafkaConnection):  # type: ignore[misc]
@@ -147,9 +152,6 @@ class _Connection(AIOKafkaConnection):  # type: ignore[misc]
 class Connections:
     """Connects on demand, with a growing pause after each failure.
 
-    Attributes:
-        tls_error: the last reason why Python has not accepted a broker or the token endpoint.
-
     Raises:
         ConfigError: a certificate or key cannot be used.
     """
@@ -158,8 +160,11 @@ class Connections:
         self._options = client_options(settings.properties, settings.bootstrap_servers)
         self._open: dict[tuple[Address, int], _Connection] = {}
         self._failures: dict[tuple[Address, int], _Failure] = {}
-        self.tls_error: str | None = None
         self._throttling = throttling
+
+    def tls_error(self) -> BridgeError | None:
+        """Return why Python's TLS has refused the last attempt to reach a broker, if it has."""
+        return next(filter(None, (failure.tls_error for failure in self._failures.values())), None)
 
     async def drop_closed(self) -> None:
         """Notice the connections that were closed while the event loop did not run."""
@@ -244,18 +249,25 @@ class Connections:
         except Exception as e:  # each SASL mechanism has errors of its own
             text, attempts = f"broker {address}: {_text(e)}", failure.attempts + 1 if failure else 1
             retry_at_s = time.monotonic() + _RECONNECT.delay_ms(attempts) / 1000
-            self._failures[key] = _Failure(attempts, retry_at_s, text)
-            if _is_tls_error(e):
-                self.tls_error = text
+            self._failures[key] = _Failure(attempts, retry_at_s, text, _tls_error(address, e))
             raise NotSentError(text) from e
         self._failures.pop(key, None)
         return connection
 
 
-def _is_tls_error(error: BaseException) -> bool:
-    if isinstance(error.__cause__, BridgeError):  # of the request for a token
-        return error.__cause__.code == "kafka-tls"
-    return isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError)
+def _tls_error(address: Address, error: BaseException) -> BridgeError | None:
+    """Return a failure of Python's TLS with its remedies; None for any other failure."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        refusal: BridgeError = rejected_certificate(str(address), error)
+    elif isinstance(error.__cause__, BridgeError) and error.__cause__.code == "kafka-tls":
+        refusal = error.__cause__  # of the request for a token
+    elif isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLEOFError):
+        # A broker that is shutting down can cause this too, so the relay must try again.
+        what = f"the TLS handshake with broker {address} failed: {error}"
+        return outage(what, f"if the broker is up, {_OTHER_TLS}")
+    else:
+        return None
+    return SetupError(refusal.what, f"{refusal.hint}; or {_OTHER_TLS}", code=refusal.code)
 
 
 def _failure(code: int, address: Address, cause: BaseException) -> KafkaException:

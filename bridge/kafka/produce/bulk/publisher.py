@@ -2,7 +2,7 @@
 
 import asyncio
 import random
-from collections.abc import Callable, Coroutine, Iterable, Set
+from collections.abc import Coroutine, Iterable, Set
 from contextlib import suppress
 from itertools import count
 from typing import Any, TypeVar
@@ -55,22 +55,6 @@ class BulkPublisher(TransactionalPublisher):
             raise to_bridge_error(e, f"connecting the producer {self._id}") from e
         finally:
             session.close()
-
-    def tls_error(self) -> str | None:
-        """Connect without fencing, and return why Python's TLS rules that out, if it does."""
-        session = self._new_session()
-        connections = session.producer.connections
-        try:
-            session.run(
-                session.producer.connect(),
-                self.WARM_TIMEOUT_S,
-                until=lambda: connections.tls_error is not None,
-            )
-        except KafkaException:
-            return connections.tls_error
-        finally:
-            session.close()
-        return connections.tls_error
 
     def begin(self) -> Failed | None:
         self._live()
@@ -182,20 +166,22 @@ class _Session:
         call: Coroutine[Any, Any, T],
         limit_s: float,
         diagnose: KafkaSettings | None = None,
-        until: Callable[[], bool] = lambda: False,
     ) -> T:
         """Return the result of a call of the producer.
 
         Raises:
-            KafkaException: it has failed, or has not ended in time or by `until`.
-            BridgeError: the brokers refuse the connection; only with `diagnose`.
+            KafkaException: it has failed, or has not ended in time.
+            BridgeError: the brokers or Python's TLS refuse the connection; only with `diagnose`.
         """
         task, wait = self._loop.create_task(call), BrokerWait(limit_s, diagnose)
         try:
             while not self._loop.run_until_complete(asyncio.wait([task], timeout=POLL_S))[0]:
-                if (wait.is_over() or until()) and not task.done():
+                if wait.is_over() and not task.done():
                     late = KafkaError(KafkaError._TIMED_OUT, f"timed out: {self.delay}")
-                    raise wait.explained(late)
+                    explained = wait.explained(late)
+                    # librdkafka makes the diagnosis, and may accept what Python's TLS refuses.
+                    tls_error = self.producer.connections.tls_error() if diagnose else None
+                    raise tls_error or explained
             return task.result()
         finally:
             if task.cancel():
