@@ -72,8 +72,8 @@ POSTGRES: Final = Backend(
 
 
 def _mysql_drivers(journal: JournalKeys) -> list[str]:
-    """Return the binary log's modules. Each session checks the driver that its URL names."""
-    return ["pymysql", "pymysqlreplication"] if journal.ordering == "binlog" else []
+    """Return the modules of the extra. A session checks mysqlclient, if its URL names that."""
+    return ["pymysql", "pymysqlreplication"] if journal.ordering == "binlog" else ["pymysql"]
 
 
 def _mysql_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:

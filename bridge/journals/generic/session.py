@@ -50,8 +50,6 @@ class GenericSession:
         self._doing = doing
         parsed = sqlalchemy_url(url.removeprefix(GENERIC_PREFIX), "the journal's URL")
         self.server = server = _SERVERS.get(parsed.get_backend_name(), Server())
-        if server.driver and "+" not in parsed.drivername:
-            parsed = parsed.set(drivername=f"{parsed.drivername}+{server.driver}")
         options = {"isolation_level": server.isolation} if server.isolation else {}
         require_extra(parsed)
         try:
@@ -165,7 +163,6 @@ class Server:
     """The settings for one kind of server.
 
     Attributes:
-        driver: used if a URL names none.
         isolation: a level at which a reader sees one snapshot without waiting for writers; None if
             the default is such a level.
         on_connect: SQL that makes the relay's commits durable, or lifts statement time-outs.
@@ -174,7 +171,6 @@ class Server:
         is_read_only: a query that is true on a standby; None if only a failed write shows that.
     """
 
-    driver: str | None = None
     isolation: str | None = None
     on_connect: str | None = None
     flushes: str | None = None
@@ -183,7 +179,6 @@ class Server:
 
 
 _MYSQL: Final = Server(
-    "pymysql",
     flushes="SELECT @@GLOBAL.innodb_flush_log_at_trx_commit = 1",
     is_read_only="SELECT CAST(@@GLOBAL.read_only AS CHAR) NOT IN ('0', 'OFF')",
 )
@@ -192,7 +187,6 @@ _SERVERS: Final[Mapping[str, Server]] = {
     "mysql": _MYSQL,
     "mariadb": _MYSQL,
     "postgresql": Server(
-        "psycopg",
         on_begin=local_settings(
             {"synchronous_commit": "on", **postgres_settings(0), **POSTGRES_DEFAULTS}
         ),
