@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from bridge.core.model.rows import RowKey
 from bridge.demo.scenario import TAG, Deposit
 from bridge.drivers.extras import require_driver
+from bridge.drivers.url_parts import scheme_of, with_scheme
 from bridge.errors import ConfigError
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.own_schema import own_schema_name
@@ -236,12 +237,12 @@ def open_database(url: str, run: str) -> DemoDatabase:
         ConfigError: the URL's scheme is not supported.
         SetupError: its driver is not installed.
     """
-    scheme = url.partition("://")[0].partition("+")[0]
+    scheme = scheme_of(url).partition("+")[0]
     if scheme == "sqlite":
         return SqliteDatabase(url)
     if scheme in {"postgresql", "postgres"}:
         require_driver("psycopg", "postgres")
-        return PostgresDatabase(f"postgresql://{url.partition('://')[2]}", run.replace("-", "_"))
+        return PostgresDatabase(with_scheme(url, "postgresql"), run.replace("-", "_"))
     raise ConfigError(
         f"--journal: the demo does not support {scheme or 'this URL'}",
         "give postgresql://user@host/database or sqlite:////path/of/a/new/file",

@@ -7,14 +7,23 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, TypeVar
 
 import psycopg
+from psycopg.conninfo import conninfo_to_dict
 from psycopg.pq.abc import PGconn
 from psycopg.rows import TupleRow
 
 from bridge.drivers import failures
 from bridge.drivers.failures import DeadlockError, Refusal, network_error, outage, refused
+from bridge.drivers.url_parts import with_scheme
 from bridge.errors import BridgeError, ConfigError, SetupError
 
-__all__ = ["AsyncConnection", "Connection", "connection_error", "no_replication", "with_defaults"]
+__all__ = [
+    "AsyncConnection",
+    "Connection",
+    "connection_error",
+    "no_replication",
+    "url_options",
+    "with_defaults",
+]
 
 T = TypeVar("T")
 
@@ -53,6 +62,12 @@ _BAD_OPTION: Final = re.compile(
     r"|unrecognized configuration parameter|invalid command-line argument|weak sslmode"
     r"|unsupported startup parameter|could not match \d+ (port|host)|definition of service"
 )
+
+
+def url_options(url: str) -> dict[str, Any]:
+    """Return libpq's options in a URL; a driver in its scheme is ignored."""
+    # Not through SQLAlchemy, which would unescape a space that libpq then refuses.
+    return conninfo_to_dict(with_scheme(url, "postgresql"))
 
 
 def with_defaults(options: Mapping[str, Any]) -> dict[str, Any]:

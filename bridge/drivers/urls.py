@@ -1,19 +1,16 @@
 """Converts database URLs, including libpq's forms, for SQLAlchemy."""
 
-import re
 from typing import Final
 
 from sqlalchemy.engine import URL, make_url
 from sqlalchemy.exc import ArgumentError
 
+from bridge.drivers.url_parts import UrlParts
 from bridge.errors import ConfigError
 
 __all__ = ["journal_url", "sqlalchemy_url"]
 
-_POSTGRES: Final = re.compile(
-    r"postgres(?:ql)?(?P<driver>\+\w+)?://(?P<login>[^/]*@)?(?P<hosts>[^/?@]*)(?P<rest>[^@]*)"
-)
-_HOST: Final = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>[^:\]]*))?")
+_POSTGRES_PORT: Final = 5432
 _BY_BACKEND: Final = ("mariadb", "mysql", "postgresql", "sqlite")
 """bridge chooses its own driver for these, unless the application uses mysqlclient."""
 
@@ -58,13 +55,9 @@ def sqlalchemy_url(given: str | URL, what: str) -> URL:
 
 
 def _hosts_as_options(url: str) -> str | URL:
-    parts = _POSTGRES.fullmatch(url)
-    if parts is None or "," not in parts["hosts"]:
+    """Move libpq's list of hosts into the options, where SQLAlchemy expects it."""
+    if not url.startswith("postgres") or len((parts := UrlParts(url)).addresses) == 1:
         return url
-    hosts = [found for host in parts["hosts"].split(",") if (found := _HOST.fullmatch(host))]
-    options = {
-        "host": ",".join(host["host"] for host in hosts),
-        "port": ",".join(str(int(host["port"] or 5432)) for host in hosts),
-    }
-    hostless = f"postgresql{parts['driver'] or ''}://{parts['login'] or ''}{parts['rest']}"
-    return make_url(hostless).update_query_dict(options)
+    ports = [str(port or _POSTGRES_PORT) for port in parts.ports]
+    options = {"host": ",".join(parts.hosts), "port": ",".join(ports)}
+    return make_url(parts.without_hosts).update_query_dict(options)

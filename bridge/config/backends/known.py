@@ -7,6 +7,7 @@ from bridge.config.backends.model import Backend
 from bridge.config.backends.rules import PERCENT_ENCODE
 from bridge.config.backends.sql import GENERIC, MYSQL, POSTGRES, SQLITE, has_dialect
 from bridge.config.backends.unordered import CASSANDRA, DYNAMODB, MONGODB, S3
+from bridge.drivers.url_parts import scheme_of
 
 __all__ = ["BACKENDS", "backend_of", "register", "url_problem"]
 
@@ -23,7 +24,7 @@ def register(backend: Backend) -> None:
 
 def backend_of(url: str) -> Backend:
     """Return the backend for a URL's scheme; the generic one if no other has that scheme."""
-    return _by_scheme(url.partition("://")[0].lower()) or GENERIC
+    return _by_scheme(scheme_of(url)) or GENERIC
 
 
 def url_problem(url: str) -> str | None:
@@ -48,5 +49,5 @@ def _by_scheme(scheme: str) -> Backend | None:
 
 def _is_generic(url: str) -> bool:
     # A known database with an unsupported driver, such as `+asyncpg`, is refused.
-    dialect = url.partition("://")[0].lower().partition("+")[0]
+    dialect = scheme_of(url).partition("+")[0]
     return _by_scheme(dialect) is None and has_dialect(url)

@@ -1,13 +1,12 @@
 """Configuration rules that several backends use."""
 
-import re
 from collections.abc import Iterator
 from typing import Final
-from urllib.parse import urlsplit
 
 from bridge.config.backends.model import Backend
 from bridge.config.journal_keys import JournalKeys, Watermark
 from bridge.config.section import Violation
+from bridge.drivers.url_parts import UrlParts
 from bridge.layouts import BRIDGE
 
 __all__ = [
@@ -15,39 +14,28 @@ __all__ = [
     "no_schema",
     "no_standbys",
     "outbox_only",
-    "ports_of",
     "server_url_problem",
     "sql_rules",
     "unordered_rules",
 ]
 
 PERCENT_ENCODE: Final = 'percent-encode special characters of user name and password ("@" is %40)'
-_HOSTS: Final = re.compile(r"([^/]*//(?:[^/?#]*@)?)([^/?#]*)(.*)")
-
-
-def ports_of(url: str) -> list[int | None] | None:
-    """Return the port of each comma-separated host; None if one of them is not a number."""
-    head, hosts, tail = _HOSTS.split(url, maxsplit=1)[1:4]
-    try:
-        return [urlsplit(head + host + tail).port for host in hosts.split(",")]
-    except ValueError:
-        return None
 
 
 def server_url_problem(
     url: str, backend: Backend, *, path: str = "database", multi_host: bool = False
 ) -> str | None:
     """Check a URL of the form ``scheme://user@host:port/path``; `path` names its last part."""
-    ports = ports_of(url)
-    if ports is None:
+    try:
+        parts = UrlParts(url)
+        ports, has_stray_delimiter = parts.ports, parts.has_stray_delimiter
+    except ValueError:
         return f"has a port that is not a number: {PERCENT_ENCODE}"
     if len(ports) > 1 and not multi_host:
         return f"names several hosts, but {backend.title} can only be given one"
-    head, hosts, tail = _HOSTS.split(url, maxsplit=1)[1:4]
-    parts = urlsplit(head + hosts.partition(",")[0] + tail)
-    if parts.netloc.count("@") > 1 or "@" in parts.path + parts.query or parts.fragment:
+    if has_stray_delimiter:
         return f'contains "@", "/", "?" or "#" where none is allowed: {PERCENT_ENCODE}'
-    if not parts.path.strip("/"):
+    if not parts.name:
         return f"names no {path}; expected {backend.example_url}"
     return None
 

@@ -10,7 +10,6 @@ from bridge.config.backends.rules import (
     no_schema,
     no_standbys,
     outbox_only,
-    ports_of,
     server_url_problem,
     sql_rules,
 )
@@ -28,7 +27,7 @@ _CASSANDRA_LAYOUTS: Final = frozenset({"akka-cassandra", "pekko-cassandra"})
 
 def _postgres_url_problem(url: str, backend: Backend) -> str | None:
     # libpq would refuse it too, but with the password in its message.
-    if ports_of(url) and re.search("%(00|(?![0-9A-Fa-f]{2}))", url):
+    if re.search("%(00|(?![0-9A-Fa-f]{2}))", url):
         return f'contains a "%" that starts no valid escape (write %25): {PERCENT_ENCODE}'
     return server_url_problem(url, backend, multi_host=True)
 

@@ -4,7 +4,8 @@ from functools import partial
 from typing import Final
 
 from bridge.config.backends.model import Backend
-from bridge.config.backends.rules import ports_of, server_url_problem, unordered_rules
+from bridge.config.backends.rules import server_url_problem, unordered_rules
+from bridge.drivers.url_parts import UrlParts
 
 __all__ = ["CASSANDRA", "DYNAMODB", "MONGODB", "S3"]
 
@@ -17,9 +18,10 @@ def _aws_url_problem(url: str, backend: Backend, *, path: str) -> str | None:
 
 
 def _cassandra_url_problem(url: str, backend: Backend) -> str | None:
-    if any((ports_of(url) or [])[:-1]):
+    problem = server_url_problem(url, backend, path="keyspace", multi_host=True)
+    if problem is None and any(UrlParts(url).ports[:-1]):
         return "has a port before the last host: all hosts share one, as in host,host:port"
-    return server_url_problem(url, backend, path="keyspace", multi_host=True)
+    return problem
 
 
 CASSANDRA: Final = Backend(

@@ -6,12 +6,12 @@ from email.utils import parsedate_to_datetime
 from functools import cache
 from threading import Lock
 from typing import Any
-from urllib.parse import parse_qsl, urlsplit
 
 import boto3
 from botocore.config import Config as BotoConfig
 
 from bridge.drivers.failures import mark_reached
+from bridge.drivers.url_parts import UrlParts, scheme_of
 from bridge.errors import ConfigError, SetupError
 from bridge.writer.aws_errors import AWS
 
@@ -66,12 +66,12 @@ def url_options(url: str, *known: str) -> Mapping[str, str]:
     Raises:
         ConfigError: one is unknown or empty, or the URL has credentials or a port.
     """
-    parts = urlsplit(url)
-    options = dict(parse_qsl(parts.query, keep_blank_values=True))
+    parts = UrlParts(url)
+    options = parts.options
     wrong = [name for name, value in options.items() if name not in known or not value]
-    if wrong or "@" in parts.netloc or ":" in parts.netloc:
+    if wrong or parts.user is not None or parts.addresses != parts.hosts:
         raise ConfigError(
-            f"{parts.scheme} url: {', '.join(wrong) or 'user, password or port'} cannot be used",
+            f"{scheme_of(url)} url: {', '.join(wrong) or 'user, password or port'} cannot be used",
             f"it may give a value for {' and '.join(known)}; credentials are found as the AWS CLI "
             "finds them",
         )

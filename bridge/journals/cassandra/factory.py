@@ -1,8 +1,8 @@
 """The adapters of a journal in Cassandra."""
 
 from typing import Final
-from urllib.parse import urlsplit
 
+from bridge.drivers.url_parts import UrlParts
 from bridge.journals.cassandra.installer import CassandraInstaller
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import CassandraTable
@@ -17,7 +17,7 @@ def table_of(target: Target) -> CassandraTable:
     journal = target.journal
     return CassandraTable(
         journal.layout,
-        urlsplit(target.url).path.strip("/"),
+        UrlParts(target.url).name,
         journal.table,
         journal.watermark.partition_size,
         journal.metadata_table,

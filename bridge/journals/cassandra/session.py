@@ -4,7 +4,6 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from urllib.parse import parse_qs, unquote, urlsplit
 
 from cassandra import (
     AuthenticationFailed,
@@ -32,6 +31,7 @@ from cassandra.query import tuple_factory
 
 from bridge.drivers.failures import mark_reached, network_error, outage, refused, was_reached
 from bridge.drivers.renewable_url import current_login, current_url
+from bridge.drivers.url_parts import UrlParts
 from bridge.errors import BridgeError, ConfigError, SetupError
 from bridge.journals.cassandra.tls import TLS_OPTIONS, Tls
 from bridge.writer.cassandra.driver import DRIVER_ERRORS
@@ -77,10 +77,8 @@ class CassandraUrl:
     @classmethod
     def of(cls, url: str) -> "CassandraUrl":
         """Parse a URL; raise `ConfigError` for an unknown option."""
-        parts = urlsplit(url)
-        options = {
-            key: values[-1] for key, values in parse_qs(parts.query, keep_blank_values=True).items()
-        }
+        parts = UrlParts(url)
+        options = parts.options
         consistency = options.pop("consistency", "LOCAL_QUORUM").upper()
         datacenter = options.pop("datacenter", None) or None
         tls = Tls.take_from(options)
@@ -89,13 +87,11 @@ class CassandraUrl:
                 f"cassandra url: {', '.join(options) or 'consistency'} cannot be used",
                 f"options are datacenter, consistency (LOCAL_QUORUM or QUORUM), {TLS_OPTIONS}",
             )
-        user, password = parts.username, parts.password
-        hosts = parts.netloc.rpartition("@")[2].rpartition(":")[0] or parts.netloc
         return cls(
-            hosts=tuple((hosts if parts.port else parts.netloc.rpartition("@")[2]).split(",")),
-            port=parts.port or 9042,
-            user=None if user is None else unquote(user),
-            password=None if password is None else unquote(password),
+            hosts=tuple(parts.hosts),
+            port=parts.ports[-1] or 9042,
+            user=parts.user,
+            password=parts.password,
             datacenter=datacenter,
             consistency=consistency,
             tls=tls,
@@ -166,7 +162,7 @@ class CassandraSession:
             self._known = set(self.address.hosts)
 
     def _require_keyspace(self, session: Session) -> None:
-        keyspace = urlsplit(self._url).path.strip("/")
+        keyspace = UrlParts(self._url).name
         # CQL folds a name without quotes to lower case.
         if keyspace and not session.execute(_KEYSPACE, (keyspace, keyspace.lower())).one():
             what = f"Cassandra: there is no keyspace {keyspace}"

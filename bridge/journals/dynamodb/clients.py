@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
-from urllib.parse import urlsplit
 
+from bridge.drivers.url_parts import UrlParts
 from bridge.journals.aws.clients import StoreClock, make_client, url_options
 from bridge.writer.aws_errors import dynamodb_errors
 
@@ -22,8 +22,8 @@ class DynamodbUrl:
     @classmethod
     def of(cls, url: str) -> "DynamodbUrl":
         """Parse a URL; raise `ConfigError` for an unknown option or for credentials."""
-        parts, endpoint = urlsplit(url), url_options(url, "endpoint").get("endpoint")
-        return cls(parts.netloc, parts.path.strip("/"), endpoint)
+        parts, endpoint = UrlParts(url), url_options(url, "endpoint").get("endpoint")
+        return cls(parts.hosts[0], parts.name, endpoint)
 
 
 class Clients:

@@ -1,8 +1,8 @@
 """The adapters of a journal in DynamoDB."""
 
 from typing import Final
-from urllib.parse import urlsplit
 
+from bridge.drivers.url_parts import UrlParts
 from bridge.journals.dynamodb.installer import DynamodbInstaller
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.table import DynamodbTable
@@ -14,7 +14,7 @@ __all__ = ["FACTORIES"]
 
 
 def _table(target: Target) -> DynamodbTable:
-    return DynamodbTable(target.journal.layout, urlsplit(target.url).path.strip("/"))
+    return DynamodbTable(target.journal.layout, UrlParts(target.url).name)
 
 
 FACTORIES: Final = WatermarkFactories(

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
-from urllib.parse import urlsplit
 
 from bson import DatetimeConversion
 from dns.exception import DNSException
@@ -19,6 +18,7 @@ from pymongo.write_concern import WriteConcern
 
 from bridge.drivers.failures import mark_reached, network_error, outage, refused, was_reached
 from bridge.drivers.renewable_url import current_url
+from bridge.drivers.url_parts import UrlParts
 from bridge.errors import BridgeError, ConfigError
 from bridge.redact import redact
 
@@ -150,7 +150,7 @@ def _default_options(url: str) -> Mapping[str, Any]:
     Raises:
         ConfigError: the URL has an invalid option. The driver alone would warn and ignore it.
     """
-    query = urlsplit(url).query
+    query = UrlParts(url).query
     with _url_errors():
         given = split_options(query, validate=True, warn=False) if query else {}
     return {name: value for name, value in _OPTIONS.items() if name not in given}

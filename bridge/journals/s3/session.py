@@ -1,8 +1,8 @@
 """A client for a journal in object storage."""
 
 from concurrent.futures import ThreadPoolExecutor
-from urllib.parse import urlsplit
 
+from bridge.drivers.url_parts import UrlParts
 from bridge.journals.aws.clients import AT_ONCE, StoreClock, make_client, url_options
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3.objects import JournalObjects
@@ -25,11 +25,11 @@ class S3Session:
     """
 
     def __init__(self, url: str) -> None:
-        parts, options = urlsplit(url), url_options(url, "endpoint", "region")
+        parts, options = UrlParts(url), url_options(url, "endpoint", "region")
         self.clock = StoreClock()
         with s3_errors("connecting"):
             client = make_client("s3", options.get("region"), options.get("endpoint"), self.clock)
-        self.objects = JournalObjects(client, parts.netloc, parts.path.strip("/"))
+        self.objects = JournalObjects(client, parts.hosts[0], parts.name)
         self.threads = ThreadPoolExecutor(AT_ONCE, "s3")
 
     def close(self) -> None:

@@ -4,9 +4,9 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
-from urllib.parse import urlsplit
 
 from bridge.config.backends.known import backend_of, url_problem
+from bridge.drivers.url_parts import UrlParts
 from bridge.errors import SetupError
 from bridge.ops.config_text import app_name, validated
 from bridge.ops.discover.adjustments import renamed_trace_headers
@@ -65,7 +65,7 @@ def discover_config(
         topics, watch_s: see `Search`.
     """
     if not url_problem(url) and "watermark" in backend_of(url).orderings:
-        settings = Settings(url, app or app_name(urlsplit(url).path), bootstrap_servers)
+        settings = Settings(url, app or app_name(UrlParts(url).name), bootstrap_servers)
         return _discover_store(settings, table, helm=helm, environ=environ)
     survey = DatabaseSurvey(url)
     name = app or app_name(survey.name.rpartition("/")[2].removesuffix(".db"))

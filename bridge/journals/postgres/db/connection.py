@@ -5,7 +5,6 @@ from contextlib import contextmanager, suppress
 
 import psycopg
 from psycopg import ClientCursor, Connection
-from psycopg.conninfo import conninfo_to_dict
 from psycopg.rows import TupleRow
 
 from bridge.drivers import postgres
@@ -46,10 +45,7 @@ def connect(
     """
     url = current_url(url)
     with database_errors(f"connecting to {redact(url)}", reached=was_reached(url)):
-        # Keep the rest unchanged: SQLAlchemy would unescape a space, which libpq refuses.
-        options = postgres.with_defaults(
-            conninfo_to_dict(f"postgresql://{url.partition('://')[2]}")
-        )
+        options = postgres.with_defaults(postgres.url_options(url))
         options["application_name"] = application_name
         options["client_encoding"] = "UTF8"  # a pooler restores it for each of its clients
         options["replication"] = "database" if replication else None

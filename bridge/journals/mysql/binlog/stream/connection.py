@@ -16,13 +16,13 @@ from typing import Any
 
 import pymysql
 from pymysqlreplication import BinLogStreamReader
-from sqlalchemy.engine import make_url
 
 from bridge.core.model.gtids import GtidState
 from bridge.drivers import mysql
 from bridge.drivers.failures import outage, refused
 from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.session_settings import mysql_settings
+from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.mysql.binlog.events.wire import BinlogEventReader
 from bridge.journals.mysql.binlog.gtid_range import GoneError
@@ -220,5 +220,7 @@ def _has_input(connection: Any, timeout_s: float, wakeup: int) -> bool:
 
 def _settings(url: str, timeout_s: float) -> Mapping[str, Any]:
     """Return PyMySQL's arguments, whichever driver the journal's queries use."""
-    options = connect_options(make_url(url).set(drivername="mysql+pymysql"))
+    options = connect_options(
+        sqlalchemy_url(url, "the journal's URL").set(drivername="mysql+pymysql")
+    )
     return {**options, "charset": "utf8mb4", "read_timeout": timeout_s}

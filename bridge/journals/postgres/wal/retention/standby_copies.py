@@ -12,9 +12,9 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from psycopg import Connection
-from psycopg.conninfo import conninfo_to_dict
 from psycopg.rows import class_row
 
+from bridge.drivers.postgres import url_options
 from bridge.errors import BridgeError
 from bridge.journals.ports.health import StandbySlot, SwitchoverState
 from bridge.journals.postgres.db.connection import connect, database_errors
@@ -67,7 +67,7 @@ def followers_of(conn: Connection[Any], slot: str) -> list[Follower]:
 
 def host_urls(url: str) -> dict[str, str]:
     """Return a URL for each host of `url`, by host and port; none if it has only one."""
-    options = conninfo_to_dict(f"postgresql://{url.partition('://')[2]}")
+    options = url_options(url)
     hosts, addresses, ports = (
         str(options.get(key, "")).split(",") for key in ("host", "hostaddr", "port")
     )
