@@ -1,9 +1,10 @@
 """The loop for all code that polls or retries with pauses."""
 
-import time
-from collections.abc import Callable, Iterator
-from itertools import count
+from collections.abc import Iterator
 from typing import Protocol
+
+from tenacity import Retrying, retry_always, stop_after_delay, wait_fixed
+from tenacity.wait import wait_base
 
 __all__ = ["attempts"]
 
@@ -15,19 +16,24 @@ class TimeLimit(Protocol):
     def expired(self) -> bool: ...
 
 
-def attempts(limit: float | TimeLimit, pause_s: float | Callable[[int], float]) -> Iterator[int]:
+def attempts(limit: float | TimeLimit, pause: float | wait_base) -> Iterator[int]:
     """Yield the attempt numbers 1, 2, ..., sleeping between them, until the limit has passed.
 
     The first attempt is immediate and always made. The caller leaves the loop on success, so code
     after the loop (or in its ``else``) handles the time-out.
 
+    The caller's errors do not pass through tenacity, which would keep them in a reference cycle,
+    and with them a Kafka client and its threads.
+
     Args:
         limit: seconds from the first attempt (``math.inf``: no limit), or a `TimeLimit`.
-        pause_s: seconds between two attempts, or a function of the failed attempt's number.
+        pause: seconds between two attempts, or one of tenacity's waits.
     """
-    started = time.monotonic()
-    for number in count(1):
-        yield number
-        if time.monotonic() - started >= limit if isinstance(limit, int | float) else limit.expired:
-            return
-        time.sleep(pause_s(number) if callable(pause_s) else pause_s)
+    for attempt in Retrying(
+        stop=stop_after_delay(limit) if isinstance(limit, int | float) else lambda _: limit.expired,
+        wait=pause if isinstance(pause, wait_base) else wait_fixed(pause),
+        retry=retry_always,
+        retry_error_callback=lambda _: None,
+    ):
+        yield attempt.retry_state.attempt_number
+        attempt.retry_state.set_result(None)

@@ -10,8 +10,8 @@ from typing import TypeVar
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
+from tenacity import wait_exponential
 
-from bridge.core.model.backoff import Backoff
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import to_bridge_error
@@ -22,7 +22,7 @@ __all__ = ["existing_on_controller", "retry_on_stale_metadata"]
 T = TypeVar("T")
 
 _LIMIT_S = 10.0
-_PAUSE = Backoff(first_ms=20, max_ms=200)
+_PAUSE = wait_exponential(multiplier=0.02, max=0.2)
 
 _STALE_METADATA = frozenset(
     {
@@ -87,7 +87,7 @@ def retry_on_stale_metadata(request: Callable[[], T]) -> T:
     Raises:
         KafkaException: the request failed, or the metadata is still stale after 10 s.
     """
-    for _ in attempts(Deadline(_LIMIT_S), lambda tries: _PAUSE.delay_ms(tries) / 1000):
+    for _ in attempts(Deadline(_LIMIT_S), _PAUSE):
         try:
             return request()
         except KafkaException as e:

@@ -14,8 +14,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, ConsumerGroupState, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
+from tenacity import wait_exponential
 
-from bridge.core.model.backoff import Backoff
 from bridge.errors import BridgeError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.client.admin_calls import (
@@ -40,7 +40,7 @@ _log = get_logger("bridge.kafka")
 _SETTLE_S = 10.0
 """How long an ownership check waits for a rebalance to finish."""
 
-_SETTLE_PAUSE = Backoff(first_ms=10, max_ms=200)
+_SETTLE_PAUSE = wait_exponential(multiplier=0.01, max=0.2)
 _JOIN_LIMIT_S = 30.0
 _LEAVE_LIMIT_S = 5.0
 _DISOWNED_S = 3.0
@@ -115,7 +115,7 @@ class GroupInspector:
             UnavailableError: the rebalance does not finish, or the brokers cannot be queried.
         """
         deadline = Deadline(_SETTLE_S)
-        for _ in attempts(deadline, lambda tries: _SETTLE_PAUSE.delay_ms(tries) / 1000):
+        for _ in attempts(deadline, _SETTLE_PAUSE):
             if (members := self.members()) is not None:
                 held = any(member.owner == owner and shard in member.shards for member in members)
                 if not held:  # a former coordinator may have responded

@@ -241,7 +241,8 @@ def test_installing_the_trigger_does_not_deadlock_a_writer_that_reads_first(
 
     if removing:
         foreign.installer().install(None)
-    monkeypatch.setattr("bridge.retry.time", SimpleNamespace(sleep=pause, monotonic=lambda: 0.0))
+    monkeypatch.setattr("tenacity.nap.time", SimpleNamespace(sleep=pause))
+    monkeypatch.setattr("tenacity.time", SimpleNamespace(monotonic=lambda: 0.0))
     installer = foreign.installer()
     change = partial(installer.uninstall, drop_events=False) if removing else installer.install
     with ThreadPoolExecutor(1) as pool, closing(Client(foreign.url)) as writer:

@@ -1,6 +1,5 @@
 """Search the brokers for the topics of a table's poller, and collect pairs of rows and records."""
 
-import time
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -17,6 +16,7 @@ from bridge.ops.discover.learning.pairing import Pair, RowIndex
 from bridge.ops.discover.learning.topic_survey import TopicSurvey
 from bridge.ops.discover.tables import SampledRow, TableFacts, text_at
 from bridge.ops.text import listed
+from bridge.retry import attempts
 
 __all__ = ["Evidence", "SeenRows", "TopicSearch"]
 
@@ -105,11 +105,10 @@ class SeenRows:
 
     def watch(self, seconds: float) -> None:
         """Read at least once, and go on, to see rows between their commit and their deletion."""
-        deadline = Deadline(seconds)
-        self.refresh()
-        while not (deadline.expired or self._is_full):
-            time.sleep(_WATCH_PAUSE_S)
+        for _ in attempts(Deadline(seconds), _WATCH_PAUSE_S):
             self.refresh()
+            if self._is_full:
+                break
 
     def add_rare_kinds(self) -> bool:
         """Add older rows of the types that the newest lack; return False if some may be missing.
