@@ -1,13 +1,16 @@
-"""Sets of row ids, stored as ranges because missing ids are mostly adjacent."""
+"""Sets of row ids and other numbers, stored as ranges because they are mostly adjacent."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 
-__all__ = ["NO_IDS", "IdRange", "IdRanges"]
+__all__ = ["NO_IDS", "IdRange", "IdRanges", "in_ranges", "merged"]
 
 IdRange = tuple[int, int]
 """First and last id."""
+
+_FIRST = itemgetter(0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,14 +39,13 @@ class IdRanges:
             return NO_IDS
         if ids[-1] - ids[0] == len(ids) - 1:  # nearly always, and this runs for every page
             return cls(((ids[0], ids[-1]),))
-        return cls(tuple(_merged((id_, id_) for id_ in ids)))
+        return cls(merged((id_, id_) for id_ in ids))
 
     def __bool__(self) -> bool:
         return bool(self.ranges)
 
     def __contains__(self, id_: int) -> bool:
-        at = bisect_right(self.ranges, id_, key=lambda id_range: id_range[0]) - 1
-        return at >= 0 and id_ <= self.ranges[at][1]
+        return in_ranges(self.ranges, id_)
 
     @property
     def size(self) -> int:
@@ -53,7 +55,7 @@ class IdRanges:
     def __or__(self, other: "IdRanges") -> "IdRanges":
         if not self.ranges or not other.ranges:
             return self if self.ranges else other
-        return IdRanges(tuple(_merged(sorted([*self.ranges, *other.ranges]))))
+        return IdRanges(merged([*self.ranges, *other.ranges]))
 
     def __sub__(self, other: "IdRanges") -> "IdRanges":
         if not self.ranges or not other.ranges:
@@ -77,19 +79,21 @@ class IdRanges:
 NO_IDS = IdRanges()
 
 
-def _merged(ranges: Iterable[IdRange]) -> Iterator[IdRange]:
-    """Merge overlapping and adjacent ranges, which must be sorted by their first id."""
-    held: IdRange | None = None
-    for first, last in ranges:
-        if held is None:
-            held = (first, last)
-        elif first <= held[1] + 1:
-            held = (held[0], max(held[1], last))
-        else:
-            yield held
-            held = (first, last)
-    if held is not None:
-        yield held
+def in_ranges(ranges: Sequence[IdRange], id_: int) -> bool:
+    """Return whether one of the sorted ranges contains `id_`."""
+    at = bisect_right(ranges, id_, key=_FIRST) - 1
+    return at >= 0 and id_ <= ranges[at][1]
+
+
+def merged(ranges: Iterable[IdRange]) -> tuple[IdRange, ...]:
+    """Sort ranges, and merge those that overlap or touch."""
+    found: list[IdRange] = []
+    for first, last in sorted(ranges):
+        if not found or first > found[-1][1] + 1:
+            found.append((first, last))
+        elif last > found[-1][1]:
+            found[-1] = (found[-1][0], last)
+    return tuple(found)
 
 
 def _difference(ranges: Sequence[IdRange], removed: Sequence[IdRange]) -> Iterator[IdRange]:

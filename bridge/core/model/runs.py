@@ -7,8 +7,10 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 from struct import Struct
+
+from bridge.core.model.id_ranges import IdRange, in_ranges, merged
 
 __all__ = [
     "CHUNK_RUNS",
@@ -20,13 +22,15 @@ __all__ = [
     "chunk_changes",
     "chunked",
     "in_runs",
-    "joined_runs",
     "with_number",
     "without_first",
 ]
 
-Runs = tuple[tuple[int, int], ...]
-"""Sequence numbers of one entity as sorted (first, last) ranges."""
+Runs = tuple[IdRange, ...]
+"""Sequence numbers of one entity as the `ranges` of an `IdRanges`.
+
+They are not wrapped in one, which would check all ranges again for each released event.
+"""
 
 MAX_RUNS = 1_000
 """Most ranges in the record of a parked entity. Further ones are in chunks."""
@@ -101,19 +105,8 @@ class ChunkedRuns:
     head: Runs
     chunks: RunChunks
 
-    def __iter__(self) -> Iterator[tuple[int, int]]:
+    def __iter__(self) -> Iterator[IdRange]:
         return chain(self.head, chain.from_iterable(chunk.runs for chunk in self.chunks))
-
-
-def joined_runs(ranges: Iterable[tuple[int, int]]) -> Runs:
-    """Sort disjoint ranges, and join adjacent ones."""
-    runs: list[tuple[int, int]] = []
-    for first, last in sorted(ranges):
-        if runs and runs[-1][1] + 1 == first:
-            runs[-1] = (runs[-1][0], last)
-        else:
-            runs.append((first, last))
-    return tuple(runs)
 
 
 def chunked(runs: Runs) -> Runs | ChunkedRuns:
@@ -129,20 +122,19 @@ def in_runs(runs: Runs | ChunkedRuns, sequence_nr: int) -> bool:
         if chunk is not None and sequence_nr > chunk.last:
             return False
         runs = runs.head if chunk is None else chunk.runs
-    i = bisect_right(runs, sequence_nr, key=itemgetter(0)) - 1
-    return i >= 0 and sequence_nr <= runs[i][1]
+    return in_ranges(runs, sequence_nr)
 
 
 def with_number(runs: Runs | ChunkedRuns, number: int) -> Runs | ChunkedRuns:
     """Add a number that the ranges do not contain."""
     if not isinstance(runs, ChunkedRuns):
-        return chunked(joined_runs([*runs, (number, number)]))
+        return chunked(merged([*runs, (number, number)]))
     head, chunks = runs.head, runs.chunks
     if (chunk := chunks.around(number)) is None:
-        head = joined_runs([*head, (number, number)])
+        head = merged([*head, (number, number)])
         head, changed = head[:MAX_RUNS], head[MAX_RUNS:]
     else:
-        changed = joined_runs([*chunk.runs, (number, number)])
+        changed = merged([*chunk.runs, (number, number)])
     for run in _cut(changed):
         chunks = chunks.put(run)
     return ChunkedRuns(head, chunks)

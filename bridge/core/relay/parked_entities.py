@@ -5,11 +5,12 @@ from dataclasses import replace
 from typing import Generic, Protocol, TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
+from bridge.core.model.id_ranges import merged
 from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity, ParkingChange, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.core.model.runs import chunked, joined_runs
+from bridge.core.model.runs import chunked
 from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.settings import RelaySettings
@@ -121,7 +122,7 @@ class ParkedEntities(Generic[R]):
         late += [] if apart else [part.last + 1 for part in parts]
         return ParkedEntity(
             pid,
-            chunked(joined_runs(run for part in parts for run in part.waiting)),
+            chunked(merged(run for part in parts for run in part.waiting)),
             max(late, default=parts[0].order_from),
             parts[0].reason,
             min(part.parked_at_ms for part in parts),
