@@ -22,7 +22,7 @@ from bridge.kafka.acl.probe import denied_acls
 from bridge.kafka.acl.required import Acl, Resource
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
-from bridge.kafka.client import oauth_tokens, tls
+from bridge.kafka.client import oauth_tokens
 from bridge.kafka.client.listeners import certificate_error
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
@@ -213,13 +213,14 @@ def test_each_remedy_for_an_error_of_pythons_tls_works(
 ):
     """Only librdkafka finds the CA among the system's, as another build of OpenSSL can."""
     servers, trusting = connections(secured_kafka, tmp_path)["TLS"]
-    monkeypatch.setenv("SSL_CERT_FILE", trusting["ssl.ca.location"])
-    monkeypatch.setattr(tls._Context, "load_default_certs", lambda _: None)
+    found, of_librdkafka = {"ssl.ca.location": trusting["ssl.ca.location"]}, KafkaSettings.client
+    monkeypatch.setattr(KafkaSettings, "client", lambda settings: found | of_librdkafka(settings))
     wanted, properties = "auto", {"security.protocol": "SSL"}
     bridge = Shop(tmp_path, app, servers, properties).bridge
 
     checked = bridge.end_of_call("check", "--connect")
     assert checked.code != 0
+    assert "1 brokers, transactions as required" in checked.out
     assert remedy in checked.out
     with closing(BulkPublisher(KafkaSettings(servers, properties), app, cursors, 0, b"")) as bulk:
         failure = bulk.open(_BATCH_BYTES)
