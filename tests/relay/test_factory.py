@@ -6,7 +6,6 @@ from typing import Any, cast
 
 import pytest
 
-from bridge import retry
 from bridge.config import Config
 from bridge.errors import FencedError
 from bridge.kafka.consume.membership import GroupMember
@@ -34,7 +33,7 @@ def _require_no_running_relays(
 
     clock = SimpleNamespace(monotonic=lambda: -len(left) * each_s, sleep=lambda _: None)
     monkeypatch.setattr(assemble, "time", clock)
-    monkeypatch.setattr(retry, "time", clock)
+    monkeypatch.setattr("tenacity.nap.time", clock)
     monkeypatch.setattr(assemble, "GroupInspector", lambda *_: SimpleNamespace(members=members))
     assemble.require_no_running_relays(_CONFIG, "orders", cast(Any, SimpleNamespace(settings=None)))
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from bridge.errors import ConfigError, SetupError, UnavailableError
+from bridge.errors import BridgeError, ConfigError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.probe import denied_acls
 from bridge.kafka.acl.required import Acl, Resource, required_acls
@@ -107,9 +107,9 @@ def check_acls(
         denied = denied_acls(
             context.brokers.settings, tests, f"{context.config.app}--{context.name}--0"
         )
-    except (ConfigError, SetupError) as e:
+    except BridgeError as e:
         # The probe uses Python's TLS, which a relay with librdkafka's publisher does without.
-        if isinstance(e, SetupError) and e.code != "kafka-tls":
+        if e.code != "kafka-tls" and not isinstance(e, ConfigError):
             raise
         yield CheckResult("warning", about, f"ACLs were not tested: {e.what}", e.hint)
         return

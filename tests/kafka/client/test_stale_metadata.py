@@ -1,7 +1,6 @@
 """Requests are retried on brokers whose metadata lags the controller's."""
 
 import gc
-import time
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -12,7 +11,6 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from bridge import retry
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader, read_offset_ranges
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG, TopicDefaults
@@ -99,7 +97,7 @@ def test_a_topic_is_found_once_the_broker_knows_it(
 
     if denied == "partition":
         topics.create([app], 1, TAG_TOPIC_CONFIG)
-    monkeypatch.setattr(retry, "time", SimpleNamespace(monotonic=time.monotonic, sleep=catch_up))
+    monkeypatch.setattr("tenacity.nap.time", SimpleNamespace(sleep=catch_up))
     assert _ASKERS[asker](settings, app) == (0, 0)
 
 
