@@ -1,10 +1,9 @@
-"""The configuration file: YAML 1.2 to plain values, with the line of every key.
+"""YAML 1.2 to plain values, with the line of every key.
 
 The node graph is read instead of ruamel's constructed objects, because it alone keeps lines and
-the text of a scalar as it was written.
+the text of a scalar as it was written. The constructors also miss a duplicate key beside a merge.
 """
 
-import codecs
 import re
 import warnings
 from collections.abc import Iterable, Mapping
@@ -13,8 +12,9 @@ from typing import Any, Final
 
 from ruamel.yaml import YAML
 from ruamel.yaml.composer import Composer
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.error import MarkedYAMLError
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+from ruamel.yaml.reader import ReaderError
 
 from bridge.config.key_paths import is_integer, type_at
 from bridge.config.problems import KeyPath, Problem
@@ -22,7 +22,7 @@ from bridge.config.variables import expand, origin_with, referenced
 from bridge.documents import Budget, LimitError, check_tree, read_limited
 from bridge.redact import redact
 
-__all__ = ["EXTENSION_PREFIX", "Source", "parse_value", "read_yaml"]
+__all__ = ["EXTENSION_PREFIX", "Source", "parse_documents", "parse_value", "read_yaml"]
 
 EXTENSION_PREFIX: Final = "x-"
 """Top-level keys with this prefix are ignored, as in Compose files: they hold anchors."""
@@ -51,29 +51,44 @@ class Source:
         self.variables: set[str] = set()
         self.unexpanded: list[Problem] = []
 
+    def line(self, number: int) -> str:
+        """Return the origin of something on a line, counted from 1."""
+        return f"{self.name} line {number}"
+
 
 def read_yaml(path: Path, environ: Mapping[str, str] | None = None) -> Source:
     """Read a configuration file and expand its variables; problems are part of the result."""
     source = Source(path.name)
     try:
         with path.open("rb") as file:
-            raw = read_limited(file)
-        # Windows PowerShell redirects output as UTF-16.
-        is_utf16 = raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = raw.decode("utf-16" if is_utf16 else "utf-8-sig")
-        root = _compose(source, text)
-    except (OSError, UnicodeDecodeError) as error:
-        source.problems.append(Problem(f"cannot read {redact(str(path))}: {_reason(error)}"))
+            roots = _compose(source, read_limited(file))
+    except OSError as error:
+        reason = error.strerror or type(error).__name__
+        source.problems.append(Problem(f"cannot read {redact(str(path))}: {reason}"))
         return source
     except LimitError as error:
         source.problems.append(Problem(f"the file {error}", origin=source.name))
         return source
-    if isinstance(root, MappingNode):
-        source.values = _Reader(source, environ).mapping(root, (), ())
-    elif root is not None:
-        what = "expected a mapping of keys at the top of the file"
-        source.problems.append(Problem(what, origin=source.name))
+    match roots:
+        case [MappingNode() as root]:
+            source.values = _Reader(source, environ).mapping(root, (), ())
+        case [_]:
+            what = "expected a mapping of keys at the top of the file"
+            source.problems.append(Problem(what, origin=source.name))
+        case [_, second, *_]:
+            what = "a second YAML document starts here: remove the --- before it"
+            source.problems.append(Problem(what, origin=source.line(second.start_mark.line + 1)))
     return source
+
+
+def parse_documents(source: Source, text: str) -> list[object]:
+    """Return the documents of a file, with scalars as they were written; problems go to `source`.
+
+    Raises:
+        LimitError: the file is beyond a limit.
+    """
+    reader = _Reader(source, None, verbatim=())
+    return [reader.value(root, (), ()) for root in _compose(source, text)]
 
 
 def parse_value(text: str, path: KeyPath = ()) -> object:
@@ -86,18 +101,12 @@ def parse_value(text: str, path: KeyPath = ()) -> object:
     if text.startswith("*"):
         return text  # a glob: there is no anchor that an alias could refer to
     source = Source("")
-    root = _compose(source, f"value: {text}" if text.strip() else "value: ''")
-    if isinstance(root, MappingNode) and len(root.value) == 1:
-        value = _Reader(source, None).value(root.value[0][1], path, ())
+    roots = _compose(source, f"value: {text}" if text.strip() else "value: ''")
+    if len(roots) == 1 and isinstance(roots[0], MappingNode) and len(roots[0].value) == 1:
+        value = _Reader(source, None).value(roots[0].value[0][1], path, ())
         if not source.problems:
             return value
     raise ValueError("is neither a YAML scalar nor JSON")
-
-
-def _reason(error: OSError | UnicodeDecodeError) -> str:
-    if isinstance(error, UnicodeDecodeError):
-        return f"not UTF-8 (byte {error.start})"
-    return error.strerror or type(error).__name__
 
 
 class _CountingComposer(Composer):
@@ -119,32 +128,39 @@ def _content(node: Node) -> str | Iterable[Node]:
     return content
 
 
-def _compose(source: Source, text: str) -> Node | None:
-    """Parse the text, or add a problem to `source`. Raises `LimitError`."""
+def _compose(source: Source, content: bytes | str) -> list[Node]:
+    """Return the documents that are not empty, or add a problem to `source`. Raises LimitError."""
     parser = YAML(typ="safe", pure=True)
     parser.Composer = _CountingComposer
     try:
         # The warning about a reused anchor quotes lines of the file.
         with warnings.catch_warnings(action="ignore"):
-            root: Node | None = parser.compose(text)
+            roots = [root for root in parser.compose_all(content) if _tag(root) != f"{_TAG}null"]
     except MarkedYAMLError as error:
-        what, origin = f"not YAML: {_unquoted(error.problem)}", None
-        if mark := error.problem_mark:
-            origin = f"{source.name} line {mark.line + 1}"
-            if text[: mark.index + 1].endswith("${"):
-                what += "; inside [ ] and { }, put a value with ${NAME} in quotes"
-            elif text[mark.index : mark.index + 1] == "\t":
-                what = "not YAML: found a tab; indent with spaces"
-            elif ":\N{NO-BREAK SPACE}" in text[: mark.index]:
-                what += "; a colon before this is followed by a no-break space, not by a space"
-        source.problems.append(Problem(what, origin=origin))
-        return None
-    except YAMLError:
-        source.problems.append(Problem("not YAML: unreadable character", origin=source.name))
-        return None
-    if root is not None:
-        check_tree(root, _content, Budget(" with its aliases expanded"))
-    return root
+        source.problems.append(_syntax_problem(source, error))
+        return []
+    except ReaderError as error:
+        what = f"not YAML: unreadable character at offset {error.position}; save the file as UTF-8"
+        source.problems.append(Problem(what, origin=source.name))
+        return []
+    budget = Budget(" with its aliases expanded")
+    for root in roots:
+        check_tree(root, _content, budget)
+    return roots
+
+
+def _syntax_problem(source: Source, error: MarkedYAMLError) -> Problem:
+    what, mark = f"not YAML: {_unquoted(error.problem)}", error.problem_mark
+    if mark is None:
+        return Problem(what, origin=source.name)
+    before, found = mark.buffer[: mark.pointer], mark.buffer[mark.pointer]
+    if (before + found).endswith("${"):
+        what += "; inside [ ] and { }, put a value with ${NAME} in quotes"
+    elif found == "\t":
+        what = "not YAML: found a tab; indent with spaces"
+    elif ":\N{NO-BREAK SPACE}" in before:
+        what += "; a colon before this is followed by a no-break space, not by a space"
+    return Problem(what, origin=source.line(mark.line + 1))
 
 
 def _unquoted(problem: str | None) -> str:
@@ -153,11 +169,18 @@ def _unquoted(problem: str | None) -> str:
 
 
 class _Reader:
-    """Turns nodes into plain values. Without `environ`, ``${VAR}`` is left as it is."""
+    """Turns nodes into plain values. Without `environ`, ``${VAR}`` is left as it is.
 
-    def __init__(self, source: Source, environ: Mapping[str, str] | None) -> None:
+    Args:
+        verbatim: the scalars below this key stay text.
+    """
+
+    def __init__(
+        self, source: Source, environ: Mapping[str, str] | None, verbatim: KeyPath = _VERBATIM
+    ) -> None:
         self._source = source
         self._environ = environ
+        self._verbatim = verbatim
 
     def mapping(
         self, node: MappingNode, path: KeyPath, parents: tuple[Node, ...]
@@ -165,7 +188,7 @@ class _Reader:
         values: dict[str, object] = {}
         for key, (line, value_node) in self._entries(node, path, parents).items():
             if path or not key.startswith(EXTENSION_PREFIX):
-                self._source.origins[*path, key] = f"{self._source.name} line {line}"
+                self._source.origins[*path, key] = self._source.line(line)
                 values[key] = self.value(value_node, (*path, key), (*parents, node))
         return values
 
@@ -207,7 +230,7 @@ class _Reader:
             return [self.value(item, path, (*parents, node)) for item in node.value]
         if not isinstance(node, ScalarNode):
             raise TypeError(f"unexpected node {type(node).__name__}")
-        value = _scalar(node, verbatim=path[: len(_VERBATIM)] == _VERBATIM)
+        value = _scalar(node, verbatim=path[: len(self._verbatim)] == self._verbatim)
         if not isinstance(value, str):
             return value
         value = value.rstrip("\r\n")  # a block scalar ends with a newline
@@ -219,7 +242,7 @@ class _Reader:
         self, template: str, path: KeyPath, line: int, environ: Mapping[str, str]
     ) -> object:
         source, names = self._source, referenced(template)
-        origin = f"{source.name} line {line}"
+        origin = source.line(line)
         source.variables.update(names)
         try:
             text = expand(template, environ, is_url=(path[0], *path[2:]) == ("journals", "url"))
@@ -232,7 +255,7 @@ class _Reader:
         return int(text) if is_integer(type_at(path)) and _INTEGER.fullmatch(text) else text
 
     def _complain(self, what: str, path: KeyPath, line: int) -> None:
-        self._source.problems.append(Problem(what, path, f"{self._source.name} line {line}"))
+        self._source.problems.append(Problem(what, path, self._source.line(line)))
 
 
 def _tag(node: Node) -> str:

@@ -9,6 +9,7 @@ from bridge import __version__
 from bridge.cli.entry_point import run
 from bridge.cli.group import bridge
 from bridge.config import load_config
+from bridge.errors import ConfigError
 from tests.config.build import SOUND, load_text
 
 URL = "postgresql://bridge@localhost/shop"
@@ -67,6 +68,27 @@ def test_files_saved_on_windows(tmp_path, encoding):
     path = tmp_path / "windows.yaml"
     path.write_text(SOUND, encoding=encoding, newline="\r\n")
     assert load_config(path, {}).model_dump() == load_text(tmp_path, SOUND).model_dump()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_syntax_error_has_its_line_and_hint_in_each_encoding(tmp_path, encoding):
+    path = tmp_path / "windows.yaml"
+    path.write_text("# Zürich\nkafka:\n\tbootstrap_servers: a:1\n", encoding=encoding)
+    with pytest.raises(ConfigError, match=r"line 3\): not YAML: found a tab"):
+        load_config(path, {})
+
+
+def test_a_file_in_a_code_page_is_refused(tmp_path):
+    path = tmp_path / "windows.yaml"
+    path.write_text(f"# Zürich\n{SOUND}", encoding="cp1252")
+    with pytest.raises(ConfigError, match="at offset 3; save the file as UTF-8"):
+        load_config(path, {})
+
+
+def test_only_empty_documents_may_follow_the_first(tmp_path):
+    assert load_text(tmp_path, f"---\n{SOUND}---\n").app == "shop"
+    with pytest.raises(ConfigError, match=r"line 3\): a second YAML document"):
+        load_text(tmp_path, f"app: other\n---\n{SOUND.lstrip()}")
 
 
 @pytest.mark.parametrize(

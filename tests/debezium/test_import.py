@@ -1,5 +1,6 @@
 """`bridge import debezium`."""
 
+import io
 import json
 import re
 from urllib.parse import unquote, urlsplit
@@ -11,6 +12,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from sqlalchemy import create_engine
 
 from bridge.config import load_config
+from bridge.ops.debezium_import.files import read_options
 from tests.debezium.comparison import JSON, ROUTER, STRING, converters, routing
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge
@@ -393,6 +395,26 @@ def test_a_database_that_cannot_be_read_is_reported(importer, database_url, kafk
     assert "Column aggregateid is text not null" in ended.err
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "latin-1"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "connector.class=x\r\nname = Zürich\r\nport: 0\\\r\n  123\r\n",
+        "connector.class: x\r\nname: Zürich\r\nport: 0123\r\nempty:\r\n---\r\n",
+        '{"connector.class": "x", "name": "Zürich", "port": "0123"}',
+    ],
+    ids=["properties", "yaml", "json"],
+)
+def test_each_format_is_read_in_each_encoding(text, encoding):
+    options = read_options(io.BytesIO(text.encode(encoding)), None)
+    assert options == {"connector.class": "x", "name": "Zürich", "port": "0123"}
+
+
+def test_an_escaped_surrogate_pair_in_properties_is_one_character():
+    file = io.BytesIO(b"connector.class=x\nname=\\uD83D\\uDE00\\u00e9")
+    assert read_options(file, None)["name"] == "\N{GRINNING FACE}é"
+
+
 def test_topic_creation_is_carried_over(importer):
     settings = {"partitions": 12, "replication.factor": "3", "retention.ms": "1000"}
     options = {f"topic.creation.default.{name}": value for name, value in settings.items()}
@@ -412,8 +434,12 @@ def test_one_of_several_tables_is_chosen_by_name(importer):
     [
         (f"database.password={_SECRET}", (), "no connector.class"),
         (f'{{"database.password": {_SECRET}', (), "not JSON (line 1, column 23)"),
-        (f"a: b\npassword: [{_SECRET}", (), "not YAML (line 2)"),
-        ("a: &a [*a]", (), "limit of 100 levels"),
+        (f"a: b\npassword: [{_SECRET}", (), "line 2: not YAML"),
+        (f"a: b\nc: {_SECRET}\nc: d", (), "line 3, c: duplicate key, first on line 2"),
+        ("name: {{ .Release.Name }}", (), "render the template first"),
+        (f"connector.class=x\npassword=\\u{_SECRET}", (), "write a backslash as \\\\"),
+        ("a: &a [*a]", (), "an alias points to its own parent"),
+        ("a: " + "[" * 101 + "]" * 101, (), "limit of 100 levels"),
         (
             "debezium.source.connector.class=x\ndebezium.sink.type=redis",
             (),

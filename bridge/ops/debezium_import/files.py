@@ -1,16 +1,14 @@
 """Find a connector's options in a JSON, YAML or properties file."""
 
-import codecs
 import json
 import re
-import warnings
 from typing import Any, BinaryIO, Final
 
-from ruamel.yaml import YAML
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
-from ruamel.yaml.nodes import MappingNode, Node, SequenceNode
+import javaproperties
 
-from bridge.documents import VALUES_MAX, Budget, LimitError, parse_json, read_limited
+from bridge.config.problems import dotted
+from bridge.config.yaml_source import Source, parse_documents
+from bridge.documents import VALUES_MAX, LimitError, parse_json, read_limited
 from bridge.errors import ConfigError
 
 __all__ = ["read_options"]
@@ -20,9 +18,6 @@ _HINT: Final = (
 )
 _CLASS_OPTIONS: Final = ("connector.class", "debezium.source.connector.class")
 _IS_PROPERTIES: Final = re.compile(r"^[ \t]*(debezium\.source\.)?connector\.class[ \t]*=", re.M)
-_LOGICAL_LINE: Final = re.compile(r"[ \t\f]*(?:[#!][^\n]*|((?:\\.|[^\\\n])*))", re.S)
-_PROPERTY: Final = re.compile(r"((?:\\.|[^\\=: \t\f])*)[ \t\f]*[=:]?[ \t\f]*(.*)", re.S)
-_ESCAPES: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 
 
 def read_options(file: BinaryIO, name: str | None) -> dict[str, str]:
@@ -57,9 +52,9 @@ def read_options(file: BinaryIO, name: str | None) -> dict[str, str]:
 
 
 def _decoded(data: bytes) -> str:
-    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # PowerShell's output
+    """Decode a file of any of the three formats; `javaproperties` would assume Latin-1."""
     try:
-        return data.decode("utf-16" if is_utf16 else "utf-8-sig")
+        return data.decode(json.detect_encoding(data))
     except UnicodeDecodeError:
         return data.decode("latin-1")  # Java's encoding of properties
 
@@ -79,47 +74,27 @@ def _documents(text: str) -> list[Any]:
 
 
 def _properties(text: str) -> dict[str, str]:
-    """Parse as ``java.util.Properties`` does."""
-    lines = list(filter(None, _LOGICAL_LINE.findall(re.sub("\r\n?", "\n", text))))
-    if 2 * len(lines) > VALUES_MAX:
+    try:
+        pairs = javaproperties.loads(text, object_pairs_hook=list)
+    except javaproperties.InvalidUEscapeError:  # its message quotes a value
+        raise ConfigError(
+            r"connector: the file has a \u that is not followed by four hexadecimal digits",
+            r"write a backslash as \\",
+        ) from None
+    if 2 * len(pairs) > VALUES_MAX:
         raise LimitError(f"exceeds the limit of {VALUES_MAX:,} keys and values")
-    pairs = (_PROPERTY.findall(re.sub(r"\\\n[ \t\f]*", "", line))[0] for line in lines)
-    return {_unescaped(key): _unescaped(value) for key, value in pairs}
-
-
-def _unescaped(text: str) -> str:
-    def character(found: re.Match[str]) -> str:
-        return chr(int(found[1], 16)) if found[1] else _ESCAPES.get(found[2], found[2])
-
-    return re.sub(r"\\(?:u([0-9a-fA-F]{4})|(.))", character, text)
+    return dict(pairs)
 
 
 def _yaml(text: str) -> list[Any]:
-    budget = Budget(" with its aliases expanded")
-    try:
-        with warnings.catch_warnings(action="ignore"):  # they quote lines of the file
-            return [_plain(root, budget) for root in YAML(typ="safe", pure=True).compose_all(text)]
-    except RecursionError:
-        raise LimitError("is nested too deeply") from None
-    except YAMLError as e:
-        mark = e.problem_mark if isinstance(e, MarkedYAMLError) else None
-        where = f" (line {mark.line + 1})" if mark else ""
+    source = Source("file")
+    documents = parse_documents(source, text)
+    if source.problems:
+        first = source.problems[0]
+        where = f"{first.origin}, {dotted(first.path)}" if first.path else first.origin
         hint = "render the template first" if "{{" in text else _HINT
-        raise ConfigError(f"connector: the file is not YAML{where}", hint) from None
-
-
-def _plain(node: Node, budget: Budget) -> Any:
-    """Return a node's value, with scalars as they were written."""
-    with budget.value(len(node.value) if isinstance(node.value, str) else 0):
-        if isinstance(node, SequenceNode):
-            return [_plain(item, budget) for item in node.value]
-        if not isinstance(node, MappingNode):
-            return None if str(node.tag).endswith(":null") else node.value
-        found = {str(_plain(key, budget)): _plain(value, budget) for key, value in node.value}
-        merged = found.pop("<<", [])
-        for base in merged if isinstance(merged, list) else [merged]:
-            found = _mapping(base) | found
-        return found
+        raise ConfigError(f"connector: {where}: {first.what}", hint)
+    return documents
 
 
 def _items(document: Any) -> list[Any]:
