@@ -69,7 +69,7 @@ def canonical_json(document: Any) -> str:
         case list():
             return "[" + ",".join(map(canonical_json, document)) + "]"
         case JsonNumber():
-            return _canonical_number(document)
+            return _canonical_number(str(document))
         case str() if document.startswith("{"):  # a payload that is embedded as a string
             with suppress(*_NOT_JSON):
                 return json.dumps(canonical_json(parse_verbatim(document)))

@@ -1,13 +1,19 @@
-"""Read and write JSON without changing a number."""
+"""Read and write JSON without changing a number.
+
+The standard library reads, because simplejson accepts a byte order mark, which is not JSON.
+"""
 
 import base64
 import json
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from decimal import Decimal
 from itertools import repeat
 from operator import itemgetter
 from typing import Any, NoReturn
+
+import simplejson
 
 from bridge.errors import shortened
 
@@ -22,10 +28,14 @@ __all__ = [
 ]
 
 
-class JsonNumber(str):
+@dataclass(unsafe_hash=True)  # a frozen one takes longer to create
+class JsonNumber(simplejson.RawJSON):
     """A number as its JSON has it: 1e3 and 1.10 keep their spelling."""
 
-    __slots__ = ()
+    encoded_json: str
+
+    def __str__(self) -> str:
+        return self.encoded_json
 
 
 def _refuse_constant(name: str) -> NoReturn:
@@ -49,6 +59,14 @@ _EXACT = json.JSONDecoder(
 _SYNTAX = json.JSONDecoder(parse_float=len, parse_int=len, parse_constant=_refuse_constant)
 _VERBATIM = json.JSONDecoder(
     parse_float=JsonNumber, parse_int=JsonNumber, parse_constant=_refuse_constant
+)
+_WRITER = simplejson.JSONEncoder(
+    ensure_ascii=False,
+    separators=(",", ":"),
+    use_decimal=True,
+    allow_nan=True,  # Avro has such floats
+    encoding=None,  # type: ignore[arg-type]  # documented: bytes then go to `default`
+    default=lambda data: base64.b64encode(data).decode(),
 )
 
 
@@ -107,17 +125,4 @@ def write_json(value: object) -> bytes:
 
 def json_text(value: object) -> str:
     """Like `write_json`, but return a string, and also write a `JsonNumber`."""
-    match value:
-        case dict():
-            members = [f"{_scalar(name)}:{json_text(item)}" for name, item in value.items()]
-            return "{" + ",".join(members) + "}"
-        case list():
-            return "[" + ",".join([json_text(item) for item in value]) + "]"
-        case Decimal() | JsonNumber():
-            return str(value)
-        case bytes():
-            value = base64.b64encode(value).decode()
-    return _scalar(value)
-
-
-_scalar = json.JSONEncoder(ensure_ascii=False).encode
+    return _WRITER.encode(value)

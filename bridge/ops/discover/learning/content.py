@@ -151,18 +151,17 @@ class ContentLearner:
 
     def _sending_time(self, found: Sequence[Any], *, is_member: bool) -> Guess | None:
         zone = self._layout.timezone
-        texts = [value for value in found if isinstance(value, str)]
-        forms = time_forms(texts, zone) if len(texts) == len(found) else []
+        forms = time_forms(found, zone)
         is_number = isinstance(found[0], JsonNumber)
         if not forms or (is_member and is_number != forms[0]["as"].startswith("epoch")):
             return None
         keys = {"from": EVENT_TIME, **forms[0]}
         stamps_ns = ((pair.record.timestamp_ms or 0) * _MS_NS for pair in self._pairs)
-        times_ns = (time_ns(text, zone) or 0 for text in texts)
+        times_ns = (time_ns(value, zone) or 0 for value in found)
         distances_ns = (abs(time - stamp) for time, stamp in zip(times_ns, stamps_ns, strict=True))
         if max(distances_ns) <= _SENDING_NS:
             return Guess(keys, "the poller's time of sending; bridge sends the event's own time")
-        if len(set(texts)) == 1:  # a constant that only looks like a time
+        if len(set(found)) == 1:  # a constant that only looks like a time
             return None
         return Guess(keys, "no column has this time; bridge sends the event's own", unsure=True)
 

@@ -136,9 +136,7 @@ class SourceFinder:
         present = [number for number, text in enumerate(expected) if text is not None]
         spacing = max(1, math.ceil(len(present) / _WITNESSES))
         witnesses = present[::spacing]
-        texts = [found[number] for number in present]
-        are_strings = all(isinstance(text, str) for text in texts)
-        forms = time_forms(texts, self._layout.timezone) if are_strings else []
+        forms = time_forms([found[number] for number in present], self._layout.timezone)
         best: dict[str, _Candidate] = {}
         for number in witnesses:
             for keys in self._possible_keys(number, found[number], forms):

@@ -7,6 +7,7 @@ from datetime import tzinfo
 from typing import Any, Final
 
 from bridge.config.shape import PartKeys
+from bridge.envelope.formats.exact_json import JsonNumber
 from bridge.envelope.formats.shape_parts import EVENT_TIME
 from bridge.envelope.formats.time_forms import read_time_ns
 from bridge.ops.discover.guessing import Guess, bookkeeping_columns
@@ -29,16 +30,17 @@ _ZONE_PAIRS: Final = 20
 def time_ns(value: object, local_zone: tzinfo | None = None) -> int | None:
     """Return the time in a string or number; None if it holds none."""
     try:
-        return read_time_ns(value, local_zone) if isinstance(value, str) else None
+        return read_time_ns(str(value), local_zone) if isinstance(value, str | JsonNumber) else None
     except ValueError:
         return None
 
 
-def time_forms(texts: Sequence[str], local_zone: tzinfo | None) -> list[dict[str, Any]]:
+def time_forms(values: Sequence[object], local_zone: tzinfo | None) -> list[dict[str, Any]]:
     """Return the keys of each form that writes all these times as they are, the likeliest first."""
-    times = [time_ns(text, local_zone) for text in texts]
-    if not texts or None in times:
+    times = [time_ns(value, local_zone) for value in values]
+    if not values or None in times:
         return []
+    texts = list(map(str, values))
     found = []
     for keys in _possible_forms(texts[0]):
         form = PartKeys.model_validate({"from": EVENT_TIME, **keys}).time_form(local_zone)
