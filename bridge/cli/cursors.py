@@ -40,7 +40,7 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
     """Print the last committed cursor of each shard."""
     from bridge.ops.context import JournalContext
     from bridge.ops.cursors.show import cursor_json, cursor_lines
-    from bridge.ops.text import printable
+    from bridge.ops.text import columns
     from bridge.relay.position_text import backfills_by_id
 
     found = {n: JournalContext(state.config, n).cursors() for n in state.journals(journal)}
@@ -56,8 +56,8 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
             click.echo(f"journal {name}: no cursor, no relay has committed yet")
         for stored in cursors:
             click.echo(f"journal {name}, shard {stored.cursor.shard} of {stored.cursor.shards}")
-            for label, value in cursor_lines(stored, by_id=by_id):
-                click.echo(f"  {label:12}{printable(value)}")
+            for line in columns(list(cursor_lines(stored, by_id=by_id))):
+                click.echo(f"  {line}")
 
 
 @cursors.command()

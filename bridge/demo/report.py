@@ -9,6 +9,7 @@ from bridge.demo.result import DemoProgress, DemoResult, ReaderResult, sums
 from bridge.demo.run import DemoOptions
 from bridge.demo.scenario import ACCOUNTS, WRITERS
 from bridge.demo.timestamp_reader import MissedEvent
+from bridge.ops.text import columns
 
 __all__ = ["introduction", "progress_text", "report_json", "report_text"]
 
@@ -99,16 +100,7 @@ def _skew(options: DemoOptions) -> str:
 
 
 def _table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
-    lines = [heading, *rows]
-    widths = [max(len(line[i]) for line in lines) for i in range(len(heading))]
-    return [
-        "  "
-        + "   ".join(
-            cell.ljust(width) if i == 0 else cell.rjust(width)
-            for i, (cell, width) in enumerate(zip(line, widths, strict=True))
-        ).rstrip()
-        for line in lines
-    ]
+    return [f"  {line}" for line in columns([heading, *rows], right=range(1, len(heading)))]
 
 
 def _counts(side: ReaderResult) -> list[str]:

@@ -1,8 +1,8 @@
 """Format values for a terminal, so that untrusted text cannot inject control sequences."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 
-__all__ = ["age", "at_least", "listed", "printable"]
+__all__ = ["age", "at_least", "columns", "listed", "printable"]
 
 _STEPS = ((86_400, "d"), (3_600, "h"), (60, "min"))
 _LISTED = 8
@@ -13,6 +13,26 @@ def printable(text: str) -> str:
     return "".join(
         c if c.isprintable() else c.encode("unicode_escape", "surrogatepass").decode() for c in text
     )
+
+
+def columns(rows: Sequence[Sequence[object]], *, right: Collection[int] = ()) -> list[str]:
+    """Return a line for each row, with its `printable` cells in aligned columns.
+
+    Args:
+        right: the columns, counted from 0, that are aligned to the right.
+    """
+    from tabulate import tabulate  # noqa: PLC0415 - slow, and a relay prints no table
+
+    if not rows:
+        return []
+    table = tabulate(
+        [[printable(str(cell)) for cell in row] for row in rows],
+        tablefmt="plain",
+        colalign=["right" if number in right else "left" for number in range(len(rows[0]))],
+        disable_numparse=True,
+        preserve_whitespace=True,
+    )
+    return table.split("\n")
 
 
 def age(seconds: float) -> str:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from bridge.ops.cut_over.comparison import ComparedRecord, Part
 from bridge.ops.cut_over.index import JournalEvent
 from bridge.ops.cut_over.remedy import Remedy
-from bridge.ops.text import printable
+from bridge.ops.text import columns, printable
 
 __all__ = ["ComparisonReport", "CutOverReport", "EventKind", "RecordDifference"]
 
@@ -101,20 +101,18 @@ class ComparisonReport:
         """Note those of these topics in which nothing was compared."""
         self.not_compared = sorted(topic for topic in topics if topic not in self.topics)
 
-    def lines(self) -> Iterator[str]:
-        """Format the counts, and the first differences."""
-        yield (
-            f"{self.compared:>10}  events compared in key, partition, value and headers: "
-            f"{self.different} differ"
-        )
+    def rows(self) -> Iterator[tuple[object, str]]:
+        """Yield the counts, and the first differences, as rows of `CutOverReport.lines`."""
+        compared = "events compared in key, partition, value and headers"
+        yield self.compared, f"{compared}: {self.different} differ"
         for difference in self.differences[:_PRINTED_DIFFERENCES]:
             where = f"{difference.topic}[{difference.theirs.partition}]@{difference.offset}"
-            yield f"{'':14}{difference.persistence_id!r}/{difference.sequence_nr} in {where}"
+            yield "", f"  {difference.persistence_id!r}/{difference.sequence_nr} in {where}"
             for part, theirs, ours in difference.sides():
-                yield f"{'':16}{part}"
-                yield f"{'':18}connector  {theirs}"
-                yield f"{'':18}bridge     {ours}"
-        yield from (f"{'':14}nothing to compare in {topic}" for topic in self.not_compared)
+                yield "", f"    {part}"
+                yield "", f"      connector  {theirs}"
+                yield "", f"      bridge     {ours}"
+        yield from (("", f"  nothing to compare in {topic}") for topic in self.not_compared)
 
     def as_dict(self) -> dict[str, Any]:
         """Return the report as JSON. The keys are public."""
@@ -166,15 +164,15 @@ class CutOverReport:
 
     def lines(self) -> list[str]:
         """Format the counts, and examples of the events that are not published."""
-        shown = [
-            f"{self.records:>10}  records with an event id, {self.repetitions} of them repeated"
+        rows: list[tuple[object, str]] = [
+            (self.records, f"records with an event id, {self.repetitions} of them repeated")
         ]
         for kind in EventKind:
             if self.counts[kind] or kind in (EventKind.PUBLISHED, EventKind.PENDING):
-                shown.append(f"{self.counts[kind]:>10}  events {kind.meaning}")
+                rows.append((self.counts[kind], f"events {kind.meaning}"))
             if kind is not EventKind.PENDING:
-                shown += [f"{'':14}{event}" for event in self.examples.get(kind, ())]
-        shown += self.comparison.lines()
+                rows += [("", f"  {event}") for event in self.examples.get(kind, ())]
+        shown = columns([*rows, *self.comparison.rows()], right=[0])
         shown += [
             f"warning: replication slot {slot} is active. If it is the connector's, that still runs"
             for slot in self.active_slots

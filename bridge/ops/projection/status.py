@@ -10,7 +10,7 @@ from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import kafka_settings
 from bridge.ops.projection.topics import SubscribedTopics
-from bridge.ops.text import age, printable
+from bridge.ops.text import age, columns, printable
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure, control_of
@@ -68,16 +68,17 @@ def status_lines(status: Mapping[str, Any], now_ms: int) -> Iterator[str]:
             yield f"    {error_line(rebuild['error'], now_ms)}"
     for topic in status["missing_topics"]:
         yield f"  topic {topic} does not exist: no event has had its tag yet, or that is misspelled"
-    names = ["{topic}[{partition}]".format_map(partition) for partition in status["partitions"]]
-    width = max(map(len, ["partition", *names]))
-    if names:
-        yield f"  {'partition':{width}}{'offset':>12}{'lag':>12}  owner"
-    for name, partition in zip(names, status["partitions"], strict=True):
-        offset, owner = (
-            "-" if partition["offset"] is None else partition["offset"],
-            partition["owner"] or "-",
-        )
-        yield f"  {name:{width}}{offset:>12}{partition['lag']:>12}  {printable(owner)}"
+    if not status["partitions"]:
+        return
+    rows = [("partition", "offset", "lag", "owner")]
+    for partition in status["partitions"]:
+        name = "{topic}[{partition}]".format_map(partition)
+        offset = "-" if partition["offset"] is None else partition["offset"]
+        rows.append((name, offset, partition["lag"], partition["owner"] or "-"))
+    heading, *lines = columns(rows, right=[1, 2])
+    yield f"  {heading}"
+    for line, partition in zip(lines, status["partitions"], strict=True):
+        yield f"  {line}"
         if error := partition["last_error"]:
             yield f"    {error_line(error, now_ms)}"
 

@@ -30,7 +30,7 @@ class LogLoss:
         """Describe the loss for an operator."""
         lines = []
         if self.deleted:
-            lines.append(f"{self.deleted:>10}  only in the log: to be dropped")
+            lines.append(f"{self.deleted}  only in the log: to be dropped")
         if self.gap:
             lines.append(
                 f"not compared: events in a part of the log that cannot be read, because {self.gap}"

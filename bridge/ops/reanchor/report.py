@@ -10,6 +10,7 @@ from bridge.core.model.parking import MAX_RUNS, Runs
 from bridge.core.model.rows import JournalRow, persistence_id_text
 from bridge.errors import OperatorError
 from bridge.ops.reanchor.topic_index import LostRecord
+from bridge.ops.text import columns
 
 __all__ = ["DiffReport", "Difference", "IfUnknown"]
 
@@ -107,14 +108,14 @@ class DiffReport:
 
     def lines(self) -> list[str]:
         """Format each kind with its count and first examples; none without a difference."""
-        shown: list[str] = []
+        rows: list[tuple[object, str]] = []
         for kind in Difference:
             if count := self._counts[kind]:
-                shown.append(f"{count:>10}  {kind.meaning}")
-                shown += [f"{'':14}{example}" for example in self._examples[kind]]
+                rows.append((count, kind.meaning))
+                rows += [("", f"  {example}") for example in self._examples[kind]]
                 if count > EXAMPLES:
-                    shown.append(f"{'':14}… and {count - EXAMPLES} more")
-        return shown
+                    rows.append(("", f"  … and {count - EXAMPLES} more"))
+        return columns(rows, right=[0])
 
     def _add(
         self, kind: Difference, pid: str, number: int, where: str, location: Mapping[str, object]

@@ -16,12 +16,11 @@ from bridge.ops.status.clean_up import clean_up_text
 from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
 from bridge.ops.status.slot import retained_wal_text, switchover_json, switchover_text
-from bridge.ops.text import age, at_least, printable
+from bridge.ops.text import age, at_least, columns
 from bridge.relay.position_text import position_text
 
 __all__ = ["status_json", "status_text"]
 
-_LABEL_WIDTH = 12
 _SHOWN_RANGES = 5
 _SHOWN_LOST = 10
 
@@ -67,9 +66,7 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
 def status_text(status: JournalStatus, now_ms: int) -> str:
     """Format the status for the terminal."""
     head = f"journal {status.journal} ({status.database}, layout {status.layout})"
-    lines = [
-        f"  {label:{_LABEL_WIDTH}}{printable(value)}" for label, value in _lines(status, now_ms)
-    ]
+    lines = [f"  {line}" for line in columns(list(_lines(status, now_ms)))]
     return "\n".join([head, *lines])
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from bridge.ops.audit.losses import describe_losses, loss_hint
+from bridge.ops.text import columns
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.watch import Round
 
@@ -55,12 +56,12 @@ def report_text(report: Report) -> str:
     bucket = f", one of {report.buckets} sample buckets" if report.buckets > 1 else ""
     counts = f"{report.rows} rows, {report.records} records in its topics"
     lines = [f"journal {report.journal}{bucket}: {counts}", ""]
-    width = max(len(kind.key) for kind in FindingKind)
-    lines += [
-        f"  {kind.label:<{width}}  {report.count(kind):>10}  {kind.meaning}"
+    rows = [
+        (kind.label, report.count(kind), kind.meaning)
         for kind in FindingKind
         if kind.is_difference or report.count(kind)
     ]
+    lines += [f"  {line}" for line in columns(rows, right=[1])]
     for kind in FindingKind:
         if report.count(kind):
             shown = report.examples(kind)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bridge.ops.cut_over.poller.verdict import PolledRow, RowVerdict
+from bridge.ops.text import columns
 
 __all__ = ["PollerReport"]
 
@@ -53,17 +54,16 @@ class PollerReport:
 
     def lines(self) -> Iterator[str]:
         """Format the counts, and the rows that need attention."""
-        yield (
-            f"{self.records:>10}  records in the topics: {self.repetitions} repeated, "
-            f"{self.unmatched} without a row"
-        )
+        records = f"{self.repetitions} repeated, {self.unmatched} without a row"
+        rows: list[tuple[object, str]] = [(self.records, f"records in the topics: {records}")]
         for verdict in RowVerdict:
             if self.counts[verdict] or verdict in _ALWAYS_SHOWN:
-                yield f"{self.counts[verdict]:>10}  rows {verdict.meaning}"
+                rows.append((self.counts[verdict], f"rows {verdict.meaning}"))
             named = [self._describe(row) for row in self.examples.get(verdict, ())]
             if named and (omitted := self.counts[verdict] - len(named)):
                 named.insert(-1, f"({omitted} more)")
-            yield from (f"{'':14}{line}" for line in named)
+            rows += [("", f"  {line}") for line in named]
+        yield from columns(rows, right=[0])
         if self.counts[RowVerdict.SKIPPED]:
             yield "Consumers will get each skipped row after the later rows of its key."
         if self.lacks_ids:
