@@ -9,7 +9,7 @@ import time
 import urllib.error
 import urllib.request
 import weakref
-from base64 import b64encode, urlsafe_b64decode
+from base64 import b64encode
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
@@ -70,6 +70,12 @@ _SHARED_SOURCES = 8
 _MSK_HOST = re.compile(r"\.kafka(?:-serverless)?\.([a-z0-9-]+)\.amazonaws\.com")
 _TRANSIENT_HTTP_STATUS = (408, 429)
 _REJECTING_HTTP_STATUS = (400, 401, 403)
+
+_UNKNOWN_CA = "set https.ca.location or https.ca.pem in kafka.properties to the CA that signed it"
+_NOT_VALID_NOW = "renew the certificate of the endpoint or its CA, or correct this host's clock"
+_OTHER_HOST = "use a host name that the certificate lists in sasl.oauthbearer.token.endpoint.url"
+_CERTIFICATE_HINTS = {9: _NOT_VALID_NOW, 10: _NOT_VALID_NOW, 62: _OTHER_HOST, 64: _OTHER_HOST}
+"""By OpenSSL's verification code."""
 
 
 class Token(NamedTuple):
@@ -286,7 +292,11 @@ def _shareable_tokens(security: KafkaSecurity, bootstrap_servers: str) -> TokenS
 
 
 def _oidc_fetch(security: KafkaSecurity, bootstrap_servers: str) -> Callable[[bool], Token]:
-    """Return a function that requests a token as librdkafka does."""
+    """Return a function that requests a token as librdkafka does.
+
+    Both use the same properties, so the endpoint must get the same bytes from both. An OAuth
+    library would escape the secret and the scope.
+    """
     properties = security.properties
     try:
         url, client, secret = (
@@ -336,9 +346,13 @@ def _request_token(request: urllib.request.Request, context: ssl.SSLContext, wor
 
 def _expiry_s(token: str) -> float | None:
     """Return the claim ``exp``, which the broker goes by; None if the token is no JWT."""
+    import jwt  # noqa: PLC0415 - slow, and only this login needs it
+
     try:
-        return float(json.loads(urlsafe_b64decode(token.split(".")[1] + "=="))["exp"])
-    except (LookupError, TypeError, ValueError):
+        # The broker verifies the token.
+        claims = jwt.decode(token.encode(), options={"verify_signature": False})
+        return float(claims["exp"])
+    except (jwt.InvalidTokenError, KeyError, TypeError, ValueError):
         return None
 
 
@@ -357,8 +371,16 @@ def _endpoint_error(error: Exception, url: str, worked: bool) -> BridgeError:
     if isinstance(reason, ssl.SSLCertVerificationError):
         return SetupError(
             f"{endpoint} has a certificate that cannot be verified: {reason.verify_message}",
-            "set https.ca.location or https.ca.pem to its CA",
+            _CERTIFICATE_HINTS.get(reason.verify_code, _UNKNOWN_CA),
             code="kafka-tls",
+        )
+    if isinstance(reason, ssl.SSLError) and not isinstance(reason, ssl.SSLEOFError):
+        # A proxy that is restarting can cause this too, so it is an outage. aiokafka's errors
+        # carry no hint, so the remedy is part of the reason.
+        return _unavailable(
+            url,
+            f"the TLS handshake failed: {reason}; if the URL is right and the endpoint is up, give "
+            "a relay `kafka.publisher: librdkafka`, which does not need Python's TLS",
         )
     return _unavailable(url, str(error))
 

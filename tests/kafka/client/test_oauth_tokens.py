@@ -1,13 +1,20 @@
 """A token serves until it expires, whatever happens to its endpoint."""
 
+import json
+import ssl
 import threading
 import time
+from base64 import b64decode, urlsafe_b64encode
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
+from bridge.config.security import KafkaSecurity
 from bridge.errors import SetupError, UnavailableError
 from bridge.kafka.client import oauth_tokens
-from bridge.kafka.client.oauth_tokens import Token, TokenSource
+from bridge.kafka.client.oauth_tokens import Token, TokenSource, request_oidc_token
+from tests.services.certificates import Identity
 from tests.waiting import wait_until
 
 
@@ -60,3 +67,102 @@ def test_a_token_is_renewed_without_a_login(monkeypatch):
     )
     tokens()
     wait_until(lambda: tokens.valid_token.value == "True", 30, "the next token")
+
+
+class _Endpoint(BaseHTTPRequestHandler):
+    def do_POST(self):
+        form = self.rfile.read(int(self.headers["Content-Length"]))
+        login = b64decode(self.headers["Authorization"].removeprefix("Basic "))
+        self.server.requests.append((login.decode(), form.decode()))
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"access_token": self.server.token, "expires_in": 90}).encode())
+
+    def log_message(self, *_):
+        """Keep the tests' output clean."""
+
+
+@contextmanager
+def _endpoint(token="opaque", context=None):
+    with HTTPServer(("127.0.0.1", 0), _Endpoint) as server:
+        server.token, server.requests = token, []
+        if context:
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
+def _jwt(**claims):
+    parts = (json.dumps({"alg": "RS256"}), json.dumps(claims), "a signature")
+    return ".".join(urlsafe_b64encode(part.encode()).decode().rstrip("=") for part in parts)
+
+
+def _request(server, origin="http://127.0.0.1", more=None):
+    properties = {
+        "sasl.oauthbearer.token.endpoint.url": f"{origin}:{server.server_port}/token",
+        "sasl.oauthbearer.client.id": "shop",
+        "sasl.oauthbearer.client.secret": "a+b/€",
+    }
+    return request_oidc_token(KafkaSecurity(properties | (more or {})), "never reached")
+
+
+def test_the_secret_and_the_scope_are_sent_unescaped_as_librdkafka_sends_them():
+    with _endpoint() as server:
+        _request(server, more={"sasl.oauthbearer.scope": "a%20b&audience=kafka"})
+    form = "grant_type=client_credentials&scope=a%20b&audience=kafka"
+    assert server.requests == [("shop:a+b/€", form)]
+
+
+def test_the_claim_exp_decides_the_expiry_even_if_it_has_passed():
+    with _endpoint(_jwt(exp=1234, aud="kafka")) as server:
+        assert _request(server).expires_s == 1234
+
+
+@pytest.mark.parametrize("token", ["opaque", "a.b.c", _jwt(sub="shop")])
+def test_without_that_claim_the_response_decides(token):
+    with _endpoint(token) as server:
+        before_s = time.time()
+        found = _request(server)
+    assert found.value == token
+    assert before_s + 90 <= found.expires_s <= time.time() + 90
+
+
+def test_a_token_that_is_not_a_string_is_refused():
+    with _endpoint(None) as server, pytest.raises(SetupError, match="returned no access_token"):
+        _request(server)
+
+
+def _tls(folder, identity):
+    (folder / "server.pem").write_text(identity.key_pem() + identity.certificate_pem)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(folder / "server.pem")
+    return context
+
+
+def test_the_hints_for_a_rejected_certificate_work(tmp_path):
+    ca = Identity("ca")
+    (tmp_path / "ca.pem").write_text(ca.certificate_pem)
+    by_location = {"https.ca.location": str(tmp_path / "ca.pem")}
+    by_pem = {"https.ca.pem": ca.certificate_pem}
+    with _endpoint(context=_tls(tmp_path, Identity("localhost", ca))) as server:
+        with pytest.raises(SetupError, match=r"set https\.ca\.location or https\.ca\.pem"):
+            _request(server, "https://localhost")
+        with pytest.raises(SetupError, match="use a host name that the certificate lists"):
+            _request(server, "https://127.0.0.1", by_pem)
+        assert _request(server, "https://localhost", by_pem).value == "opaque"
+        assert _request(server, "https://localhost", by_location).value == "opaque"
+    expired = _tls(tmp_path, Identity("localhost", ca, valid_days=-1))
+    with _endpoint(context=expired) as server, pytest.raises(SetupError, match="renew the cert"):
+        _request(server, "https://localhost", by_pem)
+
+
+def test_a_failed_handshake_is_an_outage_that_names_the_remedy():
+    without_certificate = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    with (
+        _endpoint(context=without_certificate) as server,
+        pytest.raises(UnavailableError, match=r"TLS handshake.*kafka\.publisher: librdkafka"),
+    ):
+        _request(server, "https://localhost")
