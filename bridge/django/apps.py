@@ -1,10 +1,6 @@
 """The app's configuration, which Django finds by itself."""
 
-import re
-import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
 from typing import Any
 
 from django.apps import AppConfig, apps
@@ -16,40 +12,21 @@ from bridge.django import receivers
 from bridge.django.checks import check_databases, check_models_are_dumped
 from bridge.django.routing import PROJECTION, group_projection_models
 
-__all__ = ["BridgeAppConfig", "showing_models"]
+__all__ = ["BridgeAppConfig"]
 
 _EXTENDED_COMMANDS = (
     "bridge.django.management.commands.dumpdata",
     "bridge.django.management.commands.flush",
     "bridge.django.management.commands.loaddata",
+    "bridge.django.management.commands.migrate",
 )
-
-_NEEDS_MODELS = re.compile(
-    r"django\.db\..*|django\.core\.serializers|.*\.commands\.(dumpdata|flush|sqlsequencereset)"
-)
-"""The modules that dump, empty or create tables. Django has no hook for some of them, such as the
-copy of a test database for `serialized_rollback`, so the caller's name decides.
-`check_models_are_dumped` fails if a release of Django has moved that code.
-"""
-
-_is_showing: ContextVar[bool] = ContextVar("bridge_shows_models", default=False)
-
-
-@contextmanager
-def showing_models() -> Iterator[None]:
-    """Let every caller in the block see bridge's models, wherever Django has put its code."""
-    token = _is_showing.set(True)
-    try:
-        yield
-    finally:
-        _is_showing.reset(token)
 
 
 class BridgeAppConfig(AppConfig):
-    """Hides its models from code that walks over all models. They are still found by name.
+    """Hides its models from `apps.get_models()`. They are still found by name.
 
-    Such code would register them in the admin, which refuses composite keys, or import `Journal`
-    into the shell in place of the project's own.
+    Code that walks over all models would register them in the admin, which refuses composite keys,
+    or import `Journal` into the shell in place of the project's own.
     """
 
     name = "bridge.django"
@@ -62,11 +39,15 @@ class BridgeAppConfig(AppConfig):
     def get_models(
         self,
         include_auto_created: bool = False,  # noqa: ARG002
-        include_swapped: bool = False,
+        include_swapped: bool | None = None,
     ) -> Iterator[Any]:
-        """Also serve `makemigrations`, which alone asks for swapped models."""
-        caller = sys._getframe(1).f_globals.get("__name__", "")
-        is_shown = include_swapped or _is_showing.get() or _NEEDS_MODELS.fullmatch(caller)
+        """Return the models, except to `apps.get_models()` and while the admin registers models.
+
+        `apps.get_models()` always passes `include_swapped`, which is true only for migrations.
+        The code that dumps, empties or creates tables asks each app, without that argument.
+        `check_models_are_dumped` fails if a release of Django has changed that.
+        """
+        is_shown = apps.ready if include_swapped is None else include_swapped
         return iter(self.hidden_models.values() if is_shown else ())
 
     def get_model(self, model_name: str, require_ready: bool = True) -> Any:

@@ -1,9 +1,8 @@
 """Receivers of Django's signals, which keep `migrate`, `loaddata` and `flush` safe for bridge."""
 
-from traceback import walk_stack
-from typing import Any
+from contextvars import ContextVar
+from typing import Any, Final
 
-from django.core.management import BaseCommand
 from django.db import IntegrityError, connections, transaction
 from django.db.migrations.loader import MigrationLoader
 
@@ -11,12 +10,24 @@ from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
 from bridge.journals.shared.own_schema import own_schema_name
 from bridge.journals.shared.restores.witness import FLUSHED_KEY
 
-__all__ = ["create_tables_without_migrations", "forget_witnesses_after_flush", "refuse_overwriting"]
+__all__ = [
+    "create_tables_without_migrations",
+    "forget_witnesses_after_flush",
+    "refuse_overwriting",
+    "runs_syncdb",
+]
+
+runs_syncdb: Final = ContextVar("runs_syncdb", default=True)
+"""Whether `migrate` creates the tables of apps without migrations, as in tests.
+
+The signal does not carry that option, so bridge's `migrate` sets this. Under a command of
+another name it is assumed, because Django would otherwise create wrong tables.
+"""
 
 
 def create_tables_without_migrations(app_config: Any, using: str, **_: object) -> None:
     """Create the tables if migrations are off, before Django derives wrong ones from the models."""
-    if MigrationLoader.migrations_module(app_config.label)[0] is not None or not _runs_syncdb():
+    if MigrationLoader.migrations_module(app_config.label)[0] is not None or not runs_syncdb.get():
         return
     from bridge.django import schema  # noqa: PLC0415 - slow
 
@@ -25,18 +36,6 @@ def create_tables_without_migrations(app_config: Any, using: str, **_: object) -
     if is_routed_to(using, PROJECTION):
         for migration in ("0001", "0002"):
             schema.migrate_projection_tables(connections[using], migration)
-
-
-def _runs_syncdb() -> bool:
-    """Return whether `migrate` creates the tables of apps without migrations, as in tests.
-
-    The signal does not carry that option, so it is looked up in the running command.
-    """
-    for frame, _ in walk_stack(None):
-        options = frame.f_locals.get("options")
-        if isinstance(frame.f_locals.get("self"), BaseCommand) and isinstance(options, dict):
-            return bool(options.get("run_syncdb", True))
-    return True
 
 
 def refuse_overwriting(sender: Any, instance: Any, raw: bool, using: str, **_: object) -> None:

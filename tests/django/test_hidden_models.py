@@ -1,11 +1,12 @@
 """Only dumps, `flush` and migrations see bridge's models, and the ORM deletes no event."""
 
-import re
+import subprocess
+import sys
 
 import pytest
 from django.apps import apps
 from django.core import checks
-from django.core.management import call_command, load_command_class
+from django.core.management import CommandError, call_command, load_command_class
 from django.db import connection, transaction
 from django.db.models import ProtectedError
 from django.test import override_settings
@@ -26,7 +27,7 @@ def test_no_walk_finds_them_even_after_a_dump():
     call_command("dumpdata")
     found = [*apps.get_models(), *apps.get_models(include_auto_created=True)]
     for app in apps.get_app_configs():
-        found += [*app.get_models(), *app.models.values()]
+        found += app.models.values()
     assert {model._meta.app_label for model in found} == {"django"}
     imports = load_command_class("django.core", "shell").get_auto_imports()
     assert [name for name in imports if name.startswith("bridge")] == []
@@ -58,9 +59,53 @@ def test_deleting_is_refused():
     assert Journal.objects.count() == 1
 
 
-def test_a_django_that_has_moved_its_code_fails_a_check_and_still_dumps(monkeypatch, capsys):
+def test_a_django_that_asks_for_them_in_another_way_fails_a_check(monkeypatch):
     assert "bridge.E001" not in [message.id for message in checks.run_checks()]
-    monkeypatch.setattr("bridge.django.apps._NEEDS_MODELS", re.compile(r"django\.elsewhere"))
+    monkeypatch.setattr("django.core.serializers.sort_dependencies", lambda *_, **__: [])
     assert "bridge.E001" in [message.id for message in checks.run_checks()]
-    call_command("dumpdata", skip_checks=True)
+
+
+def test_djangos_own_command_classes_include_them(capsys):
+    call_command(load_command_class("django.core", "dumpdata"))
     assert "bridge.journal" in capsys.readouterr().out
+    call_command(load_command_class("django.core", "flush"), interactive=False)
+    assert Journal.objects.count() == 0
+
+
+@pytest.mark.parametrize("command", ["dumpdata", "flush"])
+def test_no_dump_or_flush_runs_while_django_starts(monkeypatch, command):
+    monkeypatch.setattr(apps, "ready", False)
+    with pytest.raises(CommandError, match=f"{command} would leave out bridge's tables"):
+        call_command(command)
+
+
+_ADMIN = """
+from django.apps import apps
+from django.contrib import admin
+
+models = [*apps.get_models()]
+for app in apps.get_app_configs():
+    models += app.get_models()
+admin.site.register([model for model in set(models) if not admin.site.is_registered(model)])
+"""
+_MODELS = """
+from django.db import models
+
+class Journal(models.Model):
+    pass
+"""
+_SETTINGS = """
+contrib = [f"django.contrib.{name}" for name in ("admin", "auth", "contenttypes")]
+INSTALLED_APPS = [*contrib, "bridge.django", "books"]
+"""
+
+
+def test_a_project_keeps_its_own_journal_in_the_admin_and_the_shell(tmp_path):
+    (tmp_path / "books").mkdir()
+    (tmp_path / "books/admin.py").write_text(_ADMIN)
+    (tmp_path / "books/models.py").write_text(_MODELS)
+    (tmp_path / "settings.py").write_text(_SETTINGS)
+    code = "from django.contrib.admin import site; print(Journal, site.is_registered(Journal))"
+    shell = [sys.executable, "-m", "django", "shell", "--settings=settings", "-c", code]
+    ended = subprocess.run(shell, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "<class 'books.models.Journal'> True" in ended.stdout, ended.stderr

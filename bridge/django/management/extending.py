@@ -1,20 +1,22 @@
 """Extend a command of Django's, or the one by which another app has replaced it."""
 
 from pathlib import Path
-from typing import Any
 
 from django.apps import apps
-from django.core.management import BaseCommand, find_commands, load_command_class
+from django.core.management import BaseCommand, CommandError, find_commands, load_command_class
 
-from bridge.django.apps import BridgeAppConfig, showing_models
+from bridge.django.apps import BridgeAppConfig
 
-__all__ = ["extended_command"]
+__all__ = ["extended_command", "require_listed_models"]
 
 
-class _WithOwnModels(BaseCommand):
-    def handle(self, *labels: str, **options: Any) -> str | None:
-        with showing_models():
-            return super().handle(*labels, **options)
+def require_listed_models(command: str) -> None:
+    """Raise `CommandError` while Django starts, when the app lists none of its models."""
+    if not apps.ready:
+        raise CommandError(
+            f"{command} would leave out bridge's tables while Django starts. Call it after "
+            "django.setup(), not from an AppConfig.ready() or a module that this imports."
+        )
 
 
 def extended_command(name: str, extension: type[BaseCommand]) -> BaseCommand:
@@ -27,5 +29,5 @@ def extended_command(name: str, extension: type[BaseCommand]) -> BaseCommand:
     )
     base = type(load_command_class(next(providers, "django.core"), name))
     namespace = {"__module__": extension.__module__}
-    command: BaseCommand = type("Command", (_WithOwnModels, extension, base), namespace)()
+    command: BaseCommand = type("Command", (extension, base), namespace)()
     return command

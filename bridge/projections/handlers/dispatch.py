@@ -4,7 +4,6 @@ Payloads are validated as pydantic models, dataclasses or TypedDicts. No error q
 """
 
 import inspect
-import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Literal, TypeVar, overload
@@ -127,15 +126,14 @@ class Dispatcher:
         Raises:
             ConfigError: a parameter is none of these, or a type has a function already.
         """
-        scope = dict(sys._getframe(1).f_locals)  # a string annotation may name a local class
         if len(types) == 1 and callable(types[0]) and not isinstance(types[0], type):
-            return self._register(types[0], (), scope)
+            return self._register(types[0], ())
         if not all(isinstance(event_type, str) and event_type for event_type in types):
             raise ConfigError(
                 "Dispatcher.on takes the names of event types",
                 'write .on("OrderPlaced"), and annotate a parameter with the model',
             )
-        return lambda function: self._register(function, types, scope)
+        return lambda function: self._register(function, types)
 
     def on_deleted(self, function: _F, /) -> _F:
         """Register the decorated function for all tombstones, which otherwise go by their type.
@@ -143,7 +141,7 @@ class Dispatcher:
         Raises:
             ConfigError: it takes a payload, or tombstones have a function already.
         """
-        route = _Route(function, dict(sys._getframe(1).f_locals))
+        route = _Route(function)
         if route.parser is not None or self._deletions is not None:
             raise ConfigError(
                 f"{route.name} cannot get the tombstones",
@@ -164,8 +162,8 @@ class Dispatcher:
                 'register one, or use Dispatcher(on_unknown="ignore")'
             )
 
-    def _register(self, function: _F, types: Sequence[str], scope: Mapping[str, Any]) -> _F:
-        route = _Route(function, scope)
+    def _register(self, function: _F, types: Sequence[str]) -> _F:
+        route = _Route(function)
         if not types and route.parser is not None:
             types = [route.parser.model.__name__]
         if not types:
@@ -187,7 +185,7 @@ class Dispatcher:
 class _Route:
     """A registered function, and the meaning of its parameters. Raises ConfigError."""
 
-    def __init__(self, function: Callable[..., Any], scope: Mapping[str, Any]) -> None:
+    def __init__(self, function: Callable[..., Any]) -> None:
         self.name = name_of(function)
         self.parser: PayloadParser | None = None
         self._function = function
@@ -202,7 +200,7 @@ class _Route:
         self._signature = inspect.signature(function)
         for parameter in self._signature.parameters.values():
             if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
-                self._add(parameter, scope)
+                self._add(parameter)
         self._takes_tx = "tx" in self._roles.values()
 
     async def call(self, event: Event, tx: Any) -> None:
@@ -226,16 +224,17 @@ class _Route:
         else:
             await call_with(tx, call, plain=self._plain)
 
-    def _add(self, parameter: inspect.Parameter, scope: Mapping[str, Any]) -> None:
+    def _add(self, parameter: inspect.Parameter) -> None:
         where = f"parameter {parameter.name!r} of {self.name}"
         optional = parameter.default is not parameter.empty
         try:
-            kind = resolved(parameter.annotation, self._function, scope)
+            kind = resolved(parameter.annotation, self._function)
         except Exception as e:
             if not optional and parameter.name != "tx":
                 raise ConfigError(
                     f"the annotation of {where} cannot be evaluated: {e}",
-                    "define or import its class above the function, and not under TYPE_CHECKING",
+                    "define or import its class at module level, above the function and not under "
+                    "TYPE_CHECKING",
                 ) from e
             kind = None
         role = _role(parameter.name, kind)

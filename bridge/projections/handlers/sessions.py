@@ -82,7 +82,7 @@ def session_class_of(function: _Function, position: int) -> SessionClass | None:
     for parameter in list(inspect.signature(function).parameters.values())[position : position + 1]:
         kind = None
         with suppress(Exception):  # a handler need not have annotations that can be evaluated
-            kind = resolved(parameter.annotation, function, {})
+            kind = resolved(parameter.annotation, function)
         if is_session_class(kind):
             require_same_kind(function, kind)
             return kind

@@ -1,7 +1,7 @@
 """Inspect a user's function: its annotations, its kind, and where it is defined."""
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from types import NoneType, UnionType
@@ -44,16 +44,15 @@ def is_generator(function: _Function) -> bool:
     return any(is_kind(function, kind) for kind in kinds)
 
 
-def resolved(annotation: object, function: _Function, scope: Mapping[str, Any]) -> object:
+def resolved(annotation: object, function: _Function) -> object:
     """Return an annotation of a function as an object, without `Annotated` and `| None`.
 
-    Args:
-        scope: the local names where the function was defined.
+    A string is evaluated with the names of the function's module.
 
     Raises:
         Exception: the annotation is a string, and evaluating it raised this.
     """
-    names = {**_FOR_TYPE_CHECKING, **getattr(_innermost(function), "__globals__", {}), **scope}
+    names = {**_FOR_TYPE_CHECKING, **getattr(_innermost(function), "__globals__", {})}
     for _ in range(2):  # `from __future__ import annotations` quotes a quoted annotation again
         if isinstance(annotation, str):
             annotation = eval(annotation, names)  # as `typing.get_type_hints` does

@@ -76,12 +76,13 @@ def logged(function):
     return wrapper
 
 
+@dataclass
+class Counted:
+    n: int
+
+
 def test_each_kind_of_function_gets_its_parameters():
     handler, without_tx = Dispatcher(), []
-
-    @dataclass
-    class Local:
-        n: int
 
     @handler.on
     async def placed(tx: AsyncConnection, order: Placed, /, *, source: Event):
@@ -104,7 +105,7 @@ def test_each_kind_of_function_gets_its_parameters():
         session.execute(LOG, {"line": "c"})
 
     @handler.on()
-    def local(payload: Local):
+    def counted(payload: Counted):
         without_tx.append(payload)
 
     events = [
@@ -113,13 +114,26 @@ def test_each_kind_of_function_gets_its_parameters():
         raw("a"),
         raw("b"),
         raw("c", b"\xff"),
-        Local(3),
+        Counted(3),
     ]
     with ProjectionTester(handler, TABLE) as tester:
         tester.apply(make_events("o-1", *events))
         lines = [line for (line,) in tester.query("SELECT line FROM log")]
     assert lines == ["o-1 Decimal('1.50')", "Decimal('2') EUR", "a", "b", "c"]
-    assert without_tx == [Local(3)]
+    assert without_tx == [Counted(3)]
+
+
+def test_a_string_annotation_that_names_a_local_class_is_refused():
+    @dataclass
+    class Local:
+        count: int
+
+    def local(payload: Local):
+        return payload
+
+    with pytest.raises(ConfigError, match="name 'Local' is not defined") as raised:
+        Dispatcher().on(local)
+    assert "its class at module level" in raised.value.hint
 
 
 def test_defaults_and_bound_arguments_are_kept():

@@ -10,7 +10,7 @@ from django.db.migrations.loader import MigrationLoader
 
 from bridge.django import models
 from bridge.django.apps import BridgeAppConfig
-from bridge.django.management.extending import extended_command
+from bridge.django.management.extending import extended_command, require_listed_models
 from bridge.django.partial_dumps import checked_dump
 from bridge.django.routing import JOURNAL, PROJECTION, is_routed_to
 from bridge.django.snapshot import consistent_reads
@@ -27,6 +27,7 @@ def Command() -> BaseCommand:  # noqa: N802 - Django calls this name
 
 class _ConsistentDump(BaseCommand):
     def handle(self, *labels: str, **options: Any) -> str | None:
+        require_listed_models("dumpdata")
         alias = options.get("database", DEFAULT_DB_ALIAS)
         has_projections = is_routed_to(alias, PROJECTION)
         if alias not in connections or not (has_projections or is_routed_to(alias, JOURNAL)):

@@ -6,7 +6,7 @@ from django.core.management import BaseCommand
 from django.db import DEFAULT_DB_ALIAS, connections
 
 from bridge.django.flushing import forget_all, forget_restored, mark_topics
-from bridge.django.management.extending import extended_command
+from bridge.django.management.extending import extended_command, require_listed_models
 from bridge.django.routing import PROJECTION, is_routed_to
 
 __all__ = ["Command"]
@@ -18,6 +18,7 @@ def Command() -> BaseCommand:  # noqa: N802 - Django calls this name
 
 class _MarkedFlush(BaseCommand):
     def handle(self, *labels: str, **options: Any) -> str | None:
+        require_listed_models("flush")
         alias = options.get("database", DEFAULT_DB_ALIAS)
         if alias not in connections or not is_routed_to(alias, PROJECTION):
             return super().handle(*labels, **options)
