@@ -9,8 +9,8 @@ from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.effects import Verdict
-from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.cursor_codec import encode_cursor
+from bridge.envelope.headers import Header
 from bridge.envelope.records import OutboundRecord, TopicFacts
 from bridge.envelope.transactions import transaction_header
 from bridge.errors import UnavailableError
@@ -18,6 +18,7 @@ from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.transactions.recovery import RecoveredState, TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
+from bridge.relay.shard.transactions.writer import TransactionWriter
 from tests.contracts.publisher import BATCH_BYTES, Seen, a_cursor
 from tests.waiting import wait_until
 
@@ -26,6 +27,7 @@ __all__ = ["CURSORS", "HELD", "OTHER", "PARKED", "OutageContract", "OutageSubjec
 CURSORS, PARKED, HELD, OTHER = "cursors", "parked", "held", "other"
 _SHARDS = 3
 _SOURCE = "/shop/orders"
+_WORDS = (b"first", b"second", b"third")
 _OPENING_LIMIT_S = 120.0
 
 
@@ -73,31 +75,89 @@ class OutageContract:
     def test_transactions_with_missing_markers_are_classified_and_recovered(
         self, outage: OutageSubject
     ) -> None:
-        """The first shard's transaction is aborted and the other two are committed. For the last
-        shard, the cursor's marker is missing too. The cursors have format 3, without a manifest.
-        """
-        ends = []
-        for shard in range(_SHARDS):
-            publisher, cursor, transaction = _opened(outage, shard)
-            assert cursor is None
-            _publish(outage, publisher, shard, transaction, "first", 1)
-            publisher.close()
-            ends.append(outage.write(shard, _records(outage, shard, transaction.next)))
-        outage.begin_outage()
-        for shard, end in enumerate(ends):
-            end(shard > 0)
-        outage.end_outage()
-        for shard in range(_SHARDS):
-            publisher, cursor, transaction = _opened(outage, shard)
-            assert cursor == _cursor(outage, shard, 1 if shard == 0 else 2)
-            if shard == 0:
-                _publish(outage, publisher, shard, transaction, "second", 2)
-            _publish(outage, publisher, shard, transaction.next, "third", 3)
-            publisher.close()
-        for topic in (HELD, OTHER):
-            seen = [(r.partition, r.value) for r in outage.committed(topic)]
-            words = (b"first", b"second", b"third")
-            assert seen == [(shard, word) for shard in range(_SHARDS) for word in words]
+        """The relay's own writer builds the transactions, so each cursor has its manifest."""
+        _recovers(outage, _with_manifest)
+
+    def test_so_are_those_whose_cursors_have_no_manifest(self, outage: OutageSubject) -> None:
+        """Such cursors are stored state of format 3."""
+        _recovers(outage, _without_manifest)
+
+
+_Write = Callable[[TransactionWriter, Publisher, Sequence[OutboundRecord], Cursor], None]
+"""Commits records and a cursor. The writer numbers the transaction, and sends to the publisher."""
+
+
+def _recovers(outage: OutageSubject, write: _Write) -> None:
+    """Each shard publishes three words, and the outage meets the second.
+
+    The first shard's transaction is aborted and the other two are committed. For the last shard,
+    the cursor's marker is missing too.
+    """
+    ends = []
+    for shard in range(_SHARDS):
+        publisher, cursor, recovery = _opened(outage, shard)
+        assert cursor is None
+        write(recovery.writer, publisher, *_transaction(outage, shard, 1))
+        publisher.close()
+
+        # A publisher cannot keep a transaction open after its cursor, so the subject sends it.
+        recorder = _Recorder(outage.name(CURSORS), shard)
+        writer = TransactionWriter(recorder, outage.ports(shard)[2], recovery.guard)
+        writer.transaction, writer.tracker = recovery.writer.transaction, recovery.writer.tracker
+        write(writer, recorder, *_transaction(outage, shard, 2))
+        ends.append(outage.write(shard, recorder.records))
+
+    outage.begin_outage()
+    for shard, end in enumerate(ends):
+        end(shard > 0)
+    outage.end_outage()
+
+    for shard in range(_SHARDS):
+        publisher, cursor, recovery = _opened(outage, shard)
+        assert cursor == _cursor(outage, shard, 1 if shard == 0 else 2)
+        for rows in range(cursor.rows + 1, len(_WORDS) + 1):
+            _with_manifest(recovery.writer, publisher, *_transaction(outage, shard, rows))
+        publisher.close()
+    for topic in (HELD, OTHER):
+        seen = [(r.partition, r.value) for r in outage.committed(topic)]
+        assert seen == [(shard, word) for shard in range(_SHARDS) for word in _WORDS]
+
+
+def _with_manifest(
+    writer: TransactionWriter, _: Publisher, records: Sequence[OutboundRecord], cursor: Cursor
+) -> None:
+    assert writer.begin() is None
+    assert writer.send(records) is None
+    assert writer.commit(cursor) is None
+
+
+def _without_manifest(
+    writer: TransactionWriter,
+    publisher: Publisher,
+    records: Sequence[OutboundRecord],
+    cursor: Cursor,
+) -> None:
+    assert writer.begin() is None
+    assert writer.send(records) is None
+    assert publisher.commit(encode_cursor(cursor), [transaction_header(writer.transaction)]) is None
+    writer.transaction = writer.transaction.next
+
+
+class _Recorder:
+    """A publisher that collects the records of one transaction, with the cursor as the last."""
+
+    def __init__(self, cursor_topic: str, shard: int) -> None:
+        self._cursor_at = (cursor_topic, shard, cursor_key(shard))
+        self.records: list[OutboundRecord] = []
+
+    def begin(self) -> None:
+        self.records = []
+
+    def send(self, records: Iterable[OutboundRecord]) -> None:
+        self.records += records
+
+    def commit(self, cursor: bytes, headers: Sequence[Header], _check: object = None) -> None:
+        self.records.append(OutboundRecord(*self._cursor_at, cursor, 1_000, list(headers)))
 
 
 def _cursor(outage: OutageSubject, shard: int, rows: int) -> Cursor:
@@ -106,8 +166,10 @@ def _cursor(outage: OutageSubject, shard: int, rows: int) -> Cursor:
     return replace(a_cursor(rows), topics=topics, shard=shard, shards=_SHARDS)
 
 
-def _opened(outage: OutageSubject, shard: int) -> tuple[Publisher, Cursor | None, TransactionId]:
-    """Open a publisher as the relay does; also return the cursor and the next transaction."""
+def _opened(
+    outage: OutageSubject, shard: int
+) -> tuple[Publisher, Cursor | None, TransactionRecovery]:
+    """Open a publisher as the relay does; also return the cursor and the finished recovery."""
     publisher, cursors, tails = outage.ports(shard)
     internal = map(outage.name, (CURSORS, PARKED, "dlq", "heads"))
     scope = ShardScope(Shard(shard, _SHARDS), _SOURCE, *internal, BatchLimits(100, 100_000, 100))
@@ -124,45 +186,20 @@ def _opened(outage: OutageSubject, shard: int) -> tuple[Publisher, Cursor | None
         return None
 
     recovered = wait_until(attempt, _OPENING_LIMIT_S, f"the cursor of shard {shard}")
-    return publisher, recovered.cursor, recovery.writer.transaction
+    return publisher, recovered.cursor, recovery
 
 
 def _facts(names: Iterable[str]) -> dict[str, TopicFacts]:
     return {n: TopicFacts(n, "", _SHARDS, BATCH_BYTES, -1, 2**62, 2**62, False) for n in names}
 
 
-def _publish(
-    outage: OutageSubject,
-    publisher: Publisher,
-    shard: int,
-    transaction: TransactionId,
-    word: str,
-    rows: int,
-) -> None:
-    *records, cursor = _records(outage, shard, transaction, word, rows)
-    assert publisher.begin() is None
-    assert publisher.send(records) is None
-    assert publisher.commit(cursor.value or b"", cursor.headers) is None
-
-
-def _records(
-    outage: OutageSubject,
-    shard: int,
-    transaction: TransactionId,
-    word: str = "second",
-    rows: int = 2,
-) -> list[OutboundRecord]:
-    """Return a word for both topics, followed by the cursor."""
-    begins = [transaction_header(transaction)]
-    places = [(outage.name(topic), shard) for topic in (HELD, OTHER)]
-    cursor = (
-        outage.name(CURSORS),
-        shard,
-        cursor_key(shard),
-        encode_cursor(_cursor(outage, shard, rows)),
-    )
-    words = [
-        OutboundRecord(*place, b"key", word.encode(), 1_000, [("ce_source", _SOURCE), *begins])
-        for place in places
+def _transaction(
+    outage: OutageSubject, shard: int, rows: int
+) -> tuple[list[OutboundRecord], Cursor]:
+    """Return a word for both topics, and the cursor that covers `rows` words with it."""
+    headers = [("ce_id", f"key/{rows}"), ("ce_source", _SOURCE)]
+    records = [
+        OutboundRecord(outage.name(topic), shard, b"key", _WORDS[rows - 1], 1_000, headers)
+        for topic in (HELD, OTHER)
     ]
-    return [*words, OutboundRecord(*cursor, 1_000, begins)]
+    return records, _cursor(outage, shard, rows)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import cast
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.errors import UnavailableError
@@ -115,7 +115,7 @@ def read_committed(servers: str, topic: str, *, ended: bool = True) -> list[Seen
 
 
 def _drain(consumer: Consumer, topic: str, number: int) -> Iterator[Seen]:
-    consumer.assign([TopicPartition(topic, number, 0)])
+    consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING)])
     while True:
         message = consumer.poll(10)
         assert message is not None

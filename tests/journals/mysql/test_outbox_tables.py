@@ -185,22 +185,43 @@ def test_times_as_text_and_tags_of_several_columns(logged_url):
     assert events[0].tags == ("order.2",)
 
 
-@pytest.mark.parametrize(
-    ("kind", "form", "values"),
-    [
-        ("DATETIME(5)", "time", ["'1969-12-31 23:59:59.9995'", "'9999-01-02 03:04:05.06'", "0"]),
-        ("TIMESTAMP(3) NULL", "time", ["'2026-03-02 10:15:30.012'", "0"]),
-        ("DECIMAL(24, 11)", "s", ["1772446530.123456789", "-0.5", "0"]),
-        ("DOUBLE", "s", ["1772446530.123", "-1e-20", "1e300", "1e15", "1e14", "1.5e-15"]),
+_TIMES = {
+    ("DATETIME(5)", "time"): [
+        ("'1969-12-31 23:59:59.9995'", -1, "1969-12-31 23:59:59.99950"),
+        ("'9999-01-02 03:04:05.06'", 253_370_862_245_060, "9999-01-02 03:04:05.06000"),
+        ("0", None, None),
     ],
-)
-def test_times_and_headers_of_any_type(logged_url, kind, form, values):
+    ("TIMESTAMP(3) NULL", "time"): [
+        # The writer's session is at +05:30.
+        ("'2026-03-02 10:15:30.012'", 1_772_426_730_012, "2026-03-02 04:45:30.012"),
+        ("0", None, None),
+    ],
+    ("DECIMAL(24, 11)", "s"): [
+        ("1772446530.123456789", 1_772_446_530_123, "1772446530.12345678900"),
+        ("-0.5", -500, "-0.50000000000"),
+        ("0", 0, "0.00000000000"),
+    ],
+    ("DOUBLE", "s"): [
+        ("1772446530.123", 1_772_446_530_123, "1772446530.123"),
+        ("-1e-20", -1, "-1e-20"),  # rounded down, as the time in 1969 is
+        ("1e300", None, None),
+        ("1e15", 10**18, "1e15"),
+        ("1e14", 10**17, "100000000000000"),
+        ("1.5e-15", 0, "0.0000000000000015"),
+    ],
+}
+"""By column type and format: a value in SQL, its time in ms and its header; None if parked."""
+
+
+@pytest.mark.parametrize(("kind", "form"), _TIMES)
+def test_times_and_headers_of_any_type(logged_url, kind, form):
+    cases = [*_TIMES[kind, form], ("NULL", 0, None)]
     others = "x'0100', x'00ff', 18446744073709551615, b'1', '2026-03-02', 'ü', '{}'"
-    _read_in_all_ways(
+    events = _read_in_all_ways(
         logged_url,
         f"n INT PRIMARY KEY, at {kind}, k BINARY(16), a BLOB, b BIGINT UNSIGNED, c BIT, d DATE,"
         " e ENUM('ü') CHARSET latin1, body TEXT",
-        [f"{n}, {value}, {others}" for n, value in enumerate([*values, "NULL"])],
+        [f"{n}, {value}, {others}" for n, (value, _, _) in enumerate(cases)],
         id="n",
         persistence_id="k",
         payload="body",
@@ -209,6 +230,13 @@ def test_times_and_headers_of_any_type(logged_url, kind, form, values):
         headers=["n", "at", "a", "b", "c", "d", "e"],
         tags="t",
     )
+    assert [None if _is_parked(e) else e.timestamp_ms for e in events] == [ms for _, ms, _ in cases]
+    common = {"a": "00ff", "b": "18446744073709551615", "c": "1", "d": "2026-03-02", "e": "ü"}
+    for n, (event, (_, time_ms, header)) in enumerate(zip(events, cases, strict=True)):
+        assert event.persistence_id == "01000000-0000-0000-0000-000000000000"
+        if time_ms is not None:
+            own = {"n": str(n), "at": header} if header else {"n": str(n)}
+            assert dict(event.metadata) == common | own
 
 
 @ON_MARIADB

@@ -9,6 +9,7 @@ from bridge.config import load_config
 from bridge.ops.reanchor.reanchorer import Reanchorer
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.watch import VerifyWatcher
+from tests.kafka.test_contract import read_committed
 from tests.ops.cut_over.outbox import delete_records
 
 _MINUTE_MS = 60_000
@@ -124,4 +125,6 @@ def test_reanchor_skips_no_event_that_is_written_after_its_comparison(trimmed):
     trimmed.append("c", 1, 1)
     reanchorer.run()
     reanchorer.close()
+    seen = read_committed(trimmed.servers, trimmed.topic())
+    assert [dict(record.headers)["ce_id"] for record in seen] == ["a/2", "a/3", "b/1", "c/1"]
     assert trimmed.verify(0)["records"] == 4
