@@ -130,8 +130,8 @@ class DjangoStore(SqlStore):
 
     async def _connect(self) -> None:
         await super()._connect()
-        if self.control is not None and isinstance(self._connected, _DjangoDatabase):
-            self.control = TrackingControl(self._connected, self._tracker)
+        if isinstance(self._connected, _DjangoDatabase):
+            self._control = TrackingControl(self._connected, self._tracker)
 
 
 class _DjangoDatabase(ReadModelDatabase):

@@ -122,7 +122,6 @@ MESSAGES: Final[Mapping[str, str]] = {
     "cursors_unreadable": "The cursors cannot be read; grant that before the topic grows.",
     "dead_lettered": "Events were stored as dead letters; see `bridge projection dlq list`.",
     "restarting": "The projection has failed, and starts again after a pause.",
-    "control_tables_missing": "The role may not create these tables: no dead letters or reset.",
     "tables_not_transactional": "These tables do not use InnoDB; a handler must not write to them.",
     "conflict": "A batch has lost to a concurrent transaction, and is repeated.",
     "turn_delayed": "A batch has waited 30 s for its turn, behind a slow or frozen worker.",

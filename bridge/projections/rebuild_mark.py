@@ -1,8 +1,7 @@
 """The offsets that mark a read model as being rebuilt from the journal.
 
 Each journal has a row of its own, whose offset counts its events from minus their number up to 0.
-The topic ids of all rows start with a random mark. That fences an earlier rebuild, and stops
-workers of older versions, which take the topics for recreated.
+The topic ids of all rows start with a random mark. That fences an earlier rebuild.
 """
 
 import secrets

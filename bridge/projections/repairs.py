@@ -28,7 +28,6 @@ from bridge.projections.stores.control import (
     PartitionStart,
     SkippedEvent,
     TagTopics,
-    require_control,
 )
 from bridge.projections.worker.ports import PartitionId
 
@@ -61,7 +60,7 @@ class Repairs:
         self._store = projection.store
         self._by = by
         self._deliverer = Deliverer(projection)
-        self.control = require_control(projection.store, "this command")
+        self.control = projection.store.control
 
     async def reset(self, topics: TagTopics, starts: Mapping[PartitionId, PartitionStart]) -> None:
         """Make the projection start again, and call `on_reset` in the same transaction.

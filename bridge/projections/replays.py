@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from bridge.core.projection.offsets import DEDUPE_WINDOW_OFFSETS, IncomingEvent, StoredOffset
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
-from bridge.projections.stores.control import PartitionStart, control_of
+from bridge.projections.stores.control import PartitionStart, StoreControl
 
 __all__ = ["REPLAY_PREFIX", "Replays", "ResetPlan", "plan_reset", "read_replays", "without_replays"]
 
@@ -69,10 +69,9 @@ def without_replays(rows: _Offsets) -> _Offsets:
     return {tp: row for tp, row in rows.items() if not tp[0].startswith(REPLAY_PREFIX)}
 
 
-async def read_replays(store: object, projection: str) -> Replays | None:
+async def read_replays(control: StoreControl, projection: str) -> Replays | None:
     """Return the rule of a projection; None if no reset has undone anything."""
-    offset_rows = getattr(control_of(store), "offset_rows", None)  # not in a control for 0.3.0
-    stored: _Offsets = await offset_rows(projection) if offset_rows else {}
+    stored = await control.offset_rows(projection)
     reached, by_entity = _reached(stored), (BY_ENTITY, 0) in stored
     below = {
         tp: offset

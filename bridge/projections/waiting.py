@@ -22,7 +22,6 @@ from bridge.logs import get_logger
 from bridge.projections.shared_poll import Poll, SharedPoll, Waiter
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OffsetStore, opened
-from bridge.projections.stores.control import require_control
 from bridge.projections.stores.sql import SqlStore
 from bridge.projections.stores.sql_control import SqlControl
 
@@ -141,7 +140,7 @@ async def _applied(
     store: OffsetStore[Any], waiters: Sequence[Waiter], *, beside_worker: bool = False
 ) -> list[Waiter]:
     """Query an open store; a `SqlStore` for all entities at once."""
-    control = require_control(store, "wait_for")
+    control = store.control
     groups = defaultdict(list)
     for waiter in waiters:
         groups[waiter.projection, waiter.tags or None, waiter.source].append(waiter)

@@ -16,7 +16,7 @@ from bridge.core.projection.offsets import (
     PartitionOwnership,
 )
 from bridge.projections.stores.base import ClaimLostError, OffsetStore
-from bridge.projections.stores.control import StoreControl, require_control
+from bridge.projections.stores.control import StoreControl
 
 __all__ = ["ANNA", "KEY", "ContractWorker", "OffsetStoreContract", "ReadModelSubject", "play"]
 
@@ -61,7 +61,7 @@ class ContractWorker:
 
     @property
     def control(self) -> StoreControl:
-        return require_control(self.store, "the contract")
+        return self.store.control
 
     async def claim(self, key: PartitionKey = KEY, topic_id: str = "id-1") -> PartitionOwnership:
         return await self.store.claim(key, topic_id, 0)

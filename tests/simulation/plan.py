@@ -50,7 +50,7 @@ FAULTS = (
 """Everything that can go wrong, by the name under which it is switched on."""
 
 PROJECTION_FAULTS = frozenset({"handler_error", "bad_event", "reset"})
-"""Faults that need a store with `control`. Without any, the store is one of version 0.1.0."""
+"""Faults of handlers and events, and resets. A world with any of them has an operator."""
 
 SWITCH_OVERS = frozenset({"switch_over", "failover"})
 """Promotions of a standby: with all durable transactions, and without the last few."""

@@ -17,9 +17,9 @@ from tests.simulation.event_loop import SimLoop, run_coroutine
 from tests.simulation.handlers import Handlers
 from tests.simulation.network import BrokerLink, NetworkModel
 from tests.simulation.oracle import SUBSCRIBED, topic_of
-from tests.simulation.plan import PROJECTION_FAULTS, Plan
+from tests.simulation.plan import Plan
 from tests.simulation.processes import SimProcess
-from tests.simulation.read_model import PROJECTION, ControlledStoreLink, StoreLink
+from tests.simulation.read_model import PROJECTION, StoreLink
 from tests.simulation.read_model_oracle import ReadModelOracle
 from tests.simulation.repairing import RepairProcess
 
@@ -119,13 +119,12 @@ class Projections:
 
     def _projection(self, process: SimProcess) -> Projection:
         faults, in_batches = self._plan.faults, self._plan.handler == "batch"
-        link = ControlledStoreLink if faults & PROJECTION_FAULTS else StoreLink
         return Projection(
             PROJECTION,
             tags=SUBSCRIBED,
             handler=None if in_batches else self._handlers.apply,
             batch_handler=self._handlers.apply_batch if in_batches else None,
-            store=link(self.store, self._oracle, self._network, process),
+            store=StoreLink(self.store, self._oracle, self._network, process),
             attempts=2 if "bad_event" in faults else 5,
             batch_max_records=7,
             on_error="dead_letter" if "bad_event" in faults else "stop",

@@ -29,7 +29,7 @@ from tests.simulation.network import NetworkModel
 from tests.simulation.read_model_oracle import ReadModelOracle, Rows
 from tests.simulation.scheduler import Process, ProcessGoneError
 
-__all__ = ["PROJECTION", "ControlledStoreLink", "StoreLink"]
+__all__ = ["PROJECTION", "StoreLink"]
 
 T = TypeVar("T")
 
@@ -37,7 +37,7 @@ PROJECTION = "totals"
 
 
 class StoreLink:
-    """See :class:`bridge.projections.stores.base.OffsetStore`."""
+    """An `OffsetStore`, and the part of `StoreControl` that workers, retries and resets use."""
 
     def __init__(
         self, store: MemoryStore, oracle: ReadModelOracle, network: NetworkModel, process: Process
@@ -80,43 +80,8 @@ class StoreLink:
     def is_gone(self, error: BaseException) -> bool:
         return isinstance(error, UnavailableError)
 
-    @asynccontextmanager
-    async def _transaction(
-        self, transaction: AbstractAsyncContextManager[Any], check: Callable[[Rows], None]
-    ) -> AsyncIterator[Any]:
-        """Run a transaction over the network, and check the read model at its commit."""
-        await self._travel()
-        async with transaction as rows:
-            yield rows
-            with self._committing():
-                await self._travel()
-        check(self._store.rows)
-        with self._committing():
-            await self._back(None)
-
-    @contextmanager
-    def _committing(self) -> Iterator[None]:
-        yield
-
-    async def _travel(self) -> None:
-        if not self._process.alive:
-            raise ProcessGoneError
-        await asyncio.sleep(self._network.delay_ms(at_read_model=True) / 1000)
-        if self._network.hits("unavailable", at_read_model=True):
-            raise UnavailableError("the connection to the read model broke", "it is reopened")
-
-    async def _back(self, answer: T) -> T:
-        await asyncio.sleep(self._network.delay_ms(at_read_model=True) / 1000)
-        if self._network.hits("lost_answer", at_read_model=True):
-            raise UnavailableError("the connection to the read model broke", "it is reopened")
-        return answer
-
-
-class ControlledStoreLink(StoreLink):
-    """Also the part of `StoreControl` that workers, retries and resets use."""
-
     @property
-    def control(self) -> "ControlledStoreLink":
+    def control(self) -> "StoreLink":
         return self
 
     def is_transient(self, error: BaseException) -> bool:
@@ -165,6 +130,20 @@ class ControlledStoreLink(StoreLink):
         await self._store.control.set_error(projection, letter, error)
         await self._back(None)
 
+    @asynccontextmanager
+    async def _transaction(
+        self, transaction: AbstractAsyncContextManager[Any], check: Callable[[Rows], None]
+    ) -> AsyncIterator[Any]:
+        """Run a transaction over the network, and check the read model at its commit."""
+        await self._travel()
+        async with transaction as rows:
+            yield rows
+            with self._committing():
+                await self._travel()
+        check(self._store.rows)
+        with self._committing():
+            await self._back(None)
+
     @contextmanager
     def _committing(self) -> Iterator[None]:
         """Report a broken connection during a commit as `SqlStore` does."""
@@ -172,3 +151,16 @@ class ControlledStoreLink(StoreLink):
             yield
         except UnavailableError as e:
             raise CommitFailedError(e.what, "its outcome is unknown") from e
+
+    async def _travel(self) -> None:
+        if not self._process.alive:
+            raise ProcessGoneError
+        await asyncio.sleep(self._network.delay_ms(at_read_model=True) / 1000)
+        if self._network.hits("unavailable", at_read_model=True):
+            raise UnavailableError("the connection to the read model broke", "it is reopened")
+
+    async def _back(self, answer: T) -> T:
+        await asyncio.sleep(self._network.delay_ms(at_read_model=True) / 1000)
+        if self._network.hits("lost_answer", at_read_model=True):
+            raise UnavailableError("the connection to the read model broke", "it is reopened")
+        return answer

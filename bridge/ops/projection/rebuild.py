@@ -122,7 +122,7 @@ class Rebuild:
             raise self._taken_over()
 
     async def _apply(self, journal: str, spool: EventSpool, progress: ProgressCallback) -> None:
-        replays = await read_replays(self._store, self._name)
+        replays = await read_replays(self._store.control, self._name)
         claim: PartitionOwnership | None = replace(
             await self._claim((JOURNAL_PREFIX + journal, 0)),
             replays=replays and JournalReplays(replays, self._cut.logs, spool),

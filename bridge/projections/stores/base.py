@@ -19,6 +19,7 @@ from bridge.core.projection.offsets import (
     StoredOffset,
 )
 from bridge.errors import UnavailableError
+from bridge.projections.stores.control import StoreControl
 
 __all__ = [
     "BatchLocks",
@@ -127,6 +128,10 @@ class OffsetStore(Protocol[Tx_co]):
     Every method raises UnavailableError if the database is unreachable or busy, and SetupError if
     it is misconfigured.
     """
+
+    @property
+    def control(self) -> StoreControl:
+        """The tags, failures and dead letters, once the store is open."""
 
     async def open(self) -> None:
         """Connect, and create missing tables. Each call that returns needs its own `close`."""

@@ -1,8 +1,7 @@
 """The part of a store that keeps a projection's tags, failures and dead letters.
 
-It is optional, so that a store written for version 0.1.0 still runs a projection. Every method
-raises the errors of `OffsetStore`. An argument `tx` is a transaction that the same store has
-opened, and that no handler is using.
+Every method raises the errors of `OffsetStore`. An argument `tx` is a transaction that the same
+store has opened, and that no handler is using.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -12,7 +11,6 @@ from typing import Any, Literal, NamedTuple, Protocol
 
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
 from bridge.envelope.inbound import Event
-from bridge.errors import SetupError
 
 __all__ = [
     "DeadLetter",
@@ -25,7 +23,6 @@ __all__ = [
     "WaitingEntity",
     "control_of",
     "entity_of",
-    "require_control",
 ]
 
 TagTopics = Mapping[str, Sequence[str]]
@@ -217,17 +214,6 @@ class StoreControl(Protocol):
 def control_of(store: object) -> StoreControl | None:
     """Return the control of an open store; None if it has none."""
     return getattr(store, "control", None)
-
-
-def require_control(store: object, need: str) -> StoreControl:
-    """Return the control of an open store; raise `SetupError` if it has none."""
-    if (control := control_of(store)) is None:
-        raise SetupError(
-            f"{need} needs tables that the projection's store does not have",
-            "use a SqlStore, and start the projection once with a role that may create tables",
-            code="unsupported",
-        )
-    return control
 
 
 def entity_of(event: Event) -> EntityKey:

@@ -145,7 +145,6 @@ class ReadModelDatabase:
             engine = with_empty_pool(self._engine)
             other = ReadModelDatabase(engine, self.tables, self.max_idle_s, owns_engine=True)
             other._is_pooled = self._is_pooled
-            other.dialect.has_control = self.dialect.has_control
             self._beside[user] = other
         return self._beside[user]
 

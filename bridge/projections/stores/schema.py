@@ -1,9 +1,9 @@
-"""Create the tables of a `SqlStore`, as far as the role may."""
+"""Create the tables of a `SqlStore`."""
 
 from collections.abc import Sequence
 from typing import Final
 
-from sqlalchemy import Connection, Table, exists, false, inspect, select
+from sqlalchemy import Connection, Table, exists, false, select
 from sqlalchemy.exc import DBAPIError
 
 from bridge.errors import SetupError
@@ -13,48 +13,46 @@ from bridge.projections.stores.errors import code_of, is_transient
 __all__ = ["ensure_tables"]
 
 _OPENING: Final = "opening the read model"
-_NO_PRIVILEGE: Final = "42501"
+_NO_PRIVILEGE: Final = ("42501", "mysql 1142")
+_GRANT: Final = (
+    "grant the projection's role SELECT, INSERT, UPDATE and DELETE on all tables "
+    "bridge_projection_*"
+)
 
 
-async def ensure_tables(database: ReadModelDatabase) -> bool:
-    """Create missing tables. Return False if the role may not create those of `StoreControl`.
+async def ensure_tables(database: ReadModelDatabase, *, were_found: bool) -> None:
+    """Create missing tables. If all exist, this is one query, which takes no lock.
 
-    If all tables exist, this is one query, which takes no lock.
+    Args:
+        were_found: an earlier call has succeeded, so this one only looks for dropped tables.
 
     Raises:
-        SetupError: a required table cannot be created, or a table cannot be read.
+        SetupError: a table cannot be created or read.
     """
-    tables = database.tables
-    everything = (*tables.required, *tables.control)
-    if await _can_read(database, everything):
-        return True
-    await _create(database, tables.required)
+    tables = list(database.tables.metadata.tables.values())
+    if await _can_read(database, tables, in_any_session=were_found):
+        return
+
     try:
-        await _create(database, tables.control)
+        await _create(database)
     except SetupError as e:
-        is_denied = e.__cause__ is not None and code_of(e.__cause__) == _NO_PRIVILEGE
-        if database.dialect.requires_control or not is_denied:
+        if e.__cause__ is None or code_of(e.__cause__) not in _NO_PRIVILEGE:
             raise
-        async with database.transaction(_OPENING) as connection:
-            if await connection.run_sync(_has_any, tables.control):
-                raise
-        return False
+        hint = f"start the projection once with a role that may create tables; then {_GRANT}"
+        raise SetupError(e.what, hint, code=e.code) from e
+
     try:
         async with database.transaction(_OPENING) as connection:
-            await connection.run_sync(_read, everything)
+            await connection.run_sync(_read, tables)
     except SetupError as e:
-        raise SetupError(
-            e.what,
-            "grant the projection's role SELECT, INSERT, UPDATE and DELETE on all tables "
-            "bridge_projection_*; without them it would apply events past their dead letters",
-            code=e.code,
-        ) from e
-    return True
+        hint = f"{_GRANT}; without them it would apply events past their dead letters"
+        raise SetupError(e.what, hint, code=e.code) from e
 
 
-async def _can_read(database: ReadModelDatabase, tables: Sequence[Table]) -> bool:
-    were_found = database.dialect.has_control  # so this only looks for dropped ones
-    async with database.transaction(_OPENING, in_any_session=were_found) as connection:
+async def _can_read(
+    database: ReadModelDatabase, tables: Sequence[Table], *, in_any_session: bool
+) -> bool:
+    async with database.transaction(_OPENING, in_any_session=in_any_session) as connection:
         try:
             await connection.run_sync(_read, tables)
         except DBAPIError as e:
@@ -65,19 +63,15 @@ async def _can_read(database: ReadModelDatabase, tables: Sequence[Table]) -> boo
     return True
 
 
-async def _create(database: ReadModelDatabase, tables: Sequence[Table]) -> None:
+async def _create(database: ReadModelDatabase) -> None:
     async with database.transaction("creating the tables bridge_projection_*") as connection:
         # Two workers that find a table missing at once would collide.
         await database.dialect.lock_schema(connection)
         try:
-            await connection.run_sync(database.tables.metadata.create_all, tables)
+            await connection.run_sync(database.tables.metadata.create_all)
         finally:
             await database.dialect.unlock_schema(connection)
 
 
 def _read(connection: Connection, tables: Sequence[Table]) -> None:
     connection.execute(select(*(exists(select(table).where(false())) for table in tables)))
-
-
-def _has_any(connection: Connection, tables: Sequence[Table]) -> bool:
-    return any(inspect(connection).has_table(table.name, table.schema) for table in tables)

@@ -21,7 +21,6 @@ from bridge.core.projection.offsets import (
     eviction_offset,
 )
 from bridge.errors import ConfigError, OperatorError
-from bridge.logs import get_logger
 from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError
 from bridge.projections.stores.control import StoreControl
@@ -36,8 +35,6 @@ from bridge.projections.stores.sql_locks import sql_locks
 from bridge.projections.stores.tables import ProjectionTables, matching
 
 __all__ = ["SqlStore"]
-
-_log = get_logger("bridge.projection")
 
 CLAIM_WAIT_S = 2
 """How long one attempt to claim waits for a transaction of the former owner."""
@@ -60,7 +57,6 @@ class SqlStore:
         isolation_level: that of a handler's transaction; None keeps the engine's.
 
     Attributes:
-        control: set by `open`; None if its tables are missing and the role may not create them.
         locks: set by `open`.
     """
 
@@ -79,7 +75,7 @@ class SqlStore:
             )
         self._isolation_level = isolation_level
         self.locks: BatchLocks | None = None
-        self.control: StoreControl | None = None
+        self._control: StoreControl | None = None
         self._given = engine_or_url(database)
         self._tables = ProjectionTables(schema)
         self._max_idle_s = max_idle_s
@@ -114,6 +110,13 @@ class SqlStore:
         async with self._lock():
             if self._users == 0:
                 await database.disconnect()
+
+    @property
+    def control(self) -> StoreControl:
+        """The tags, failures and dead letters, once the store is open."""
+        if self._control is None:
+            raise RuntimeError("the store is not open")
+        return self._control
 
     @property
     def event_loop(self) -> asyncio.AbstractEventLoop | None:
@@ -156,8 +159,8 @@ class SqlStore:
         doing = f"claiming partition {key.partition} of {key.topic}"
         async with database.locking(doing, CLAIM_WAIT_S) as connection:
             if (await connection.execute(raise_epoch)).rowcount == 0:
-                if self.control is not None:  # a reset cannot lock a row that does not exist yet
-                    await lock_projection(database, connection, key.projection)
+                # A reset cannot lock a row that does not exist yet.
+                await lock_projection(database, connection, key.projection)
                 await require_not_flushed(
                     connection, self._tables, key.projection, {key.topic: topic_id}
                 )
@@ -274,7 +277,7 @@ class SqlStore:
         self._connected = database
         try:
             await database.connect()
-            has_control = database.dialect.has_control = await ensure_tables(database)
+            await ensure_tables(database, were_found=self._was_open)
             if not self._was_open:
                 async with database.transaction("opening the read model") as connection:
                     await database.dialect.check_tables(connection)
@@ -285,18 +288,15 @@ class SqlStore:
         except BaseException:
             await database.disconnect()
             raise
-        if not has_control and not self._was_open:
-            _log.warning("control_tables_missing", tables=[t.name for t in self._tables.control])
-        self.control = SqlControl(database) if has_control else None
+        self._control = SqlControl(database)
         self._was_open = True
 
     async def _lock_all_offsets(
         self, owned: Mapping[str, Any], connection: AsyncConnection
     ) -> None:
-        """Keep out the workers that take no turns. Raises ClaimLostError."""
+        """Keep out the workers with `parallel`, which take no turns. Raises ClaimLostError."""
         offsets, projection = self._tables.offsets, owned["projection"]
-        if self.control is not None:  # version 0.3.0 locks in this order too
-            await lock_projection(self._database, connection, projection)
+        await lock_projection(self._database, connection, projection)  # first, as a reset does
         rows = select(*(offsets.c[name] for name in owned)).where(
             offsets.c.projection == projection
         )

@@ -439,7 +439,7 @@ def _failure(row: Row[Any]) -> PartitionFailure:
 
 def _letter_row(projection: str, letter: DeadLetter) -> dict[str, object]:
     event = letter.event
-    # As metadata, since earlier releases refuse an unknown attribute.
+    # Stored dead letters have these flags as metadata, so readers need to know only that form.
     flags = (REPLAYED_KEY, event.replayed), (_DELETED_KEY, event.deleted)
     attributes = {
         "type": event.type,

@@ -21,7 +21,7 @@ from bridge.projections.stores.tables import matching
 __all__ = ["REPLAYED_KEY", "SqlHistory"]
 
 REPLAYED_KEY: Final = "bridge_replayed"
-"""In the metadata of a dead letter that is a replay; older versions refuse unknown attributes."""
+"""In the metadata of a dead letter that is a replay."""
 
 
 class SqlHistory:

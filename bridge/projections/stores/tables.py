@@ -50,12 +50,7 @@ class _Utf8Bytes(TypeDecorator[str]):
 
 
 class ProjectionTables:
-    """The table definitions, in `schema` or in the connection's default schema.
-
-    Attributes:
-        required: the tables of version 0.1.0, which suffice to run a projection.
-        control: the tables of `StoreControl`.
-    """
+    """The table definitions, in `schema` or in the connection's default schema."""
 
     def __init__(self, schema: str | None) -> None:
         self.metadata = MetaData(schema=schema)
@@ -107,8 +102,6 @@ class ProjectionTables:
             Column("operator", _TEXT, nullable=False),
             Column("note", _TEXT, nullable=False),
         )
-        self.required = (self.offsets, self.heads, self.late)
-        self.control = (self.tags, self.failures, self.dead_letters, self.skipped)
 
     def _table(self, name: str, *parts: Column[Any] | Index, **options: Any) -> Table:
         return Table(f"bridge_projection_{name}", self.metadata, *parts, **_OPTIONS, **options)

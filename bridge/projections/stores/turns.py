@@ -35,9 +35,9 @@ class TurnNotTakenError(Exception):
 class Turn:
     """One batch's turn.
 
-    A worker of version 0.3.0 takes none, and relies on its isolation level. That protects its own
-    updates, so it is enough to repeat each batch during which such a worker has committed. The
-    repetition locks that worker's offsets, or it might never get through.
+    A worker with `parallel` takes none, and runs beside the others while a rollout changes that
+    option. So a batch is repeated if such a worker has committed during it. The repetition locks
+    that worker's offsets, or it might never get through.
 
     Args:
         number: the key of the lock.
@@ -91,7 +91,7 @@ class Turn:
             _log.info("turn_ignored", projection=self._projection)
             raise ConflictError(
                 "read model: another worker has committed during this worker's turn",
-                "give all workers the same version and the same setting of `parallel`",
+                "give all workers the same setting of `parallel`",
                 code="database-unavailable",
             )
 

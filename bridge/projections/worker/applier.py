@@ -27,7 +27,7 @@ from bridge.projections.stores.base import (
     FormerOwnerError,
     locks_of,
 )
-from bridge.projections.stores.control import DeadLetter, require_control
+from bridge.projections.stores.control import DeadLetter
 from bridge.projections.worker.batches import (
     BatchBuilder,
     BatchItem,
@@ -346,8 +346,7 @@ class Applier:
             DeadLetter(item.event, error if item.seen.offset == failed_offset else None, now_ms())
             for item in items
         ]
-        control = require_control(self._store, "on_error='dead_letter'")
-        if not await control.add_dead_letters(tx, key.projection, letters):
+        if not await self._store.control.add_dead_letters(tx, key.projection, letters):
             raise RepeatBatchError
 
     def _committed(self, claim: PartitionOwnership, done: EventBatch, took_s: float) -> None:

@@ -96,7 +96,7 @@ def is_relayed(
         return True
     try:
         notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
-    except AclError:  # projections of version 0.3.0 did not need that ACL
+    except AclError:  # `bridge acls` gives projections no access to the parked topic
         return True
     cut_over = CutOver.from_notes(notes)
     return cut_over is not None and topic in cut_over.topics

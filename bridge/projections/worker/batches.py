@@ -23,7 +23,6 @@ from bridge.envelope.subscription import Subscription
 from bridge.logs import get_logger
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.control import require_control
 from bridge.projections.worker.ports import WorkerObserver
 
 __all__ = ["BatchBuilder", "BatchItem", "EventBatch", "index_of", "log_fields"]
@@ -173,7 +172,7 @@ class BatchBuilder:
         self, key: PartitionKey, rule: ReplayRule, items: Sequence[BatchItem]
     ) -> list[BatchItem]:
         """Flag the events that were applied before a reset."""
-        control = require_control(self._store, "a projection that was reset")
+        control = self._store.control
         entities: dict[str, set[EntityKey]] = defaultdict(set)
         for event, seen in items:  # a batch from a journal has several topics
             entities[event.topic].add(seen.key)

@@ -12,7 +12,7 @@ from bridge.projections.rebuild_mark import events_left
 from bridge.projections.replays import read_replays
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError, locks_of
-from bridge.projections.stores.control import PartitionStart, require_control
+from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.ports import LogInspector, PartitionId, TopicAdmin
 
 __all__ = ["PartitionClaimer"]
@@ -41,12 +41,11 @@ class PartitionClaimer:
         name = self._projection.name
         if self._projection.start != "now" or await self._store.stored(name):
             return
-        control = require_control(self._store, "start='now'")
         found = await asyncio.to_thread(self._topics.identities, topics)
         partitions = [(topic.name, p) for topic in found.values() for p in range(topic.partitions)]
         ends = await asyncio.to_thread(self._logs.stable_ends, partitions)
         starts = {tp: PartitionStart(found[tp[0]].topic_id, end) for tp, end in ends.items()}
-        await control.initialize(name, starts or _NO_TOPICS)
+        await self._store.control.initialize(name, starts or _NO_TOPICS)
 
     async def take(
         self, partitions: Collection[PartitionId]
@@ -72,7 +71,7 @@ class PartitionClaimer:
             }
         finally:  # a rebuild that has begun meanwhile voids the claims, and explains their errors
             await self._stored_unless_rebuilding()
-        replays = await read_replays(self._store, self._projection.name)
+        replays = await read_replays(self._store.control, self._projection.name)
         return {tp: replace(claim, replays=replays) for tp, claim in claims.items()}
 
     async def ranges(self, topics: Iterable[TopicIdentity]) -> Mapping[PartitionId, LogRange]:

@@ -20,7 +20,7 @@ from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.time_limit import HandlerTimeoutError
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import FormerOwnerError, is_conflict, is_outage, is_transient
-from bridge.projections.stores.control import PartitionFailure, control_of
+from bridge.projections.stores.control import PartitionFailure
 from bridge.projections.worker.batches import BatchItem, log_fields
 
 __all__ = ["Failure", "FailurePolicy", "Retries", "now_ms", "now_s"]
@@ -175,11 +175,12 @@ class FailurePolicy:
         """
         before = (failure.index or 0) - applied
         self.retries[claim.key].next_size = before or 1
-        if not before and (control := control_of(self._store)) is not None:
+        if not before:
             at = (claim.key, record.offset, claim.next_offset)
             seen = failure.item.seen if failure.item else None
+            stored = PartitionFailure(*at, seen, cause_of(failure.error), now_ms())
             with suppress(UnavailableError):
-                await control.report(PartitionFailure(*at, seen, cause_of(failure.error), now_ms()))
+                await self._store.control.report(stored)
         return not before
 
     async def _call_hook(self, failure: Failure) -> None:

@@ -19,7 +19,7 @@ from bridge.logs import get_logger
 from bridge.projections.running import ProjectionHealth
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
-from bridge.projections.stores.control import TagTopics, control_of, require_control
+from bridge.projections.stores.control import TagTopics
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.claimer import PartitionClaimer
 from bridge.projections.worker.failures import now_s
@@ -255,9 +255,10 @@ class Worker:
         """Count the events that wait as dead letters. Raises the read model's errors."""
         await self._ready.wait()
         async with self._querying:
-            control = None if self._stopping else control_of(self._store)
+            if self._stopping:
+                return 0
             with span_hooks.untraced():
-                waiting = await control.waiting(self._projection.name) if control else ()
+                waiting = await self._store.control.waiting(self._projection.name)
         return sum(entity.events for entity in waiting)
 
     def _release(self) -> None:
@@ -422,13 +423,8 @@ async def require_same_tags(projection: ProjectionSpec, topics: TagTopics) -> No
 
     Raises:
         OperatorError: they differ. Events could then come from other topics than before.
-        SetupError: the projection needs dead letters, and its store cannot keep them.
     """
-    if projection.on_error == "dead_letter":
-        require_control(projection.store, "on_error='dead_letter'")
-    if (control := control_of(projection.store)) is None:
-        return
-    stored = await control.register(projection.name, topics)
+    stored = await projection.store.control.register(projection.name, topics)
     if stored.keys() != topics.keys():
         raise OperatorError(
             f"projection {projection.name} has offsets for the tags {sorted(stored)}, not "

@@ -306,18 +306,18 @@ def test_other_projections_and_other_databases_have_their_own_turn(url, request)
 
 @pytest.mark.parametrize("level", _LEVELS[:2])
 def test_a_worker_without_turns_makes_no_update_get_lost(url, level):
-    async def write_back(batch, older):
+    async def write_back(batch, parallel):
         async with batch(has_peers=True) as tx:
             found = await tx.scalar(_TOTAL)
-            async with older(in_turn=False) as beside:
+            async with parallel(in_turn=False) as beside:
                 await beside.execute(_ADD)
             await tx.execute(text(f"UPDATE total SET n = {found + 10}"))
 
     async def work():
         store = SqlStore(url, isolation_level=level)
-        async with _workers(store, SqlStore(url)) as (batch, older):
+        async with _workers(store, SqlStore(url)) as (batch, parallel):
             with pytest.raises(Exception) as raised:  # noqa: PT011 - or the database's own
-                await write_back(batch, older)
+                await write_back(batch, parallel)
             assert isinstance(raised.value, ConflictError) or store.is_conflict(raised.value)
             assert await _read(batch, has_peers=True) == 1
 
@@ -328,10 +328,10 @@ def test_a_busy_worker_without_turns_cannot_starve_a_batch(url):
     store, others = SqlStore(url), []
 
     async def work():
-        async with _workers(store, SqlStore(url)) as (_, older):
+        async with _workers(store, SqlStore(url)) as (_, parallel):
 
             async def overtake():
-                async with older(in_turn=False) as tx:
+                async with parallel(in_turn=False) as tx:
                     await tx.execute(_ADD)
 
             async def handler(_event, tx):

@@ -15,13 +15,11 @@ from bridge.core.projection.offsets import EntityKey, IncomingEvent
 from bridge.errors import ConfigError, OperatorError, SetupError
 from bridge.projections import SqlStore
 from bridge.projections.stores.base import HandlerMisuseError
-from bridge.projections.stores.control import require_control
 from tests.contracts.offset_store import ANNA, KEY
 from tests.contracts.store_control import START, TAGS, letter
 from tests.logs.capture import capture_logs
 from tests.projections.stores.databases import (
     DATABASES,
-    POSTGRES,
     SERVERS,
     async_url,
     run_sql,
@@ -30,6 +28,7 @@ from tests.projections.stores.databases import (
 
 _MYSQL = SERVERS[2:]
 _FIRST = IncomingEvent(ANNA, 1, False, 0)
+_FIRST_TABLES = [f"bridge_projection_{n}" for n in ("offsets", "heads", "late")]
 _NEW_TABLES = [f"bridge_projection_{n}" for n in ("tags", "failures", "dead_letters", "skipped")]
 
 
@@ -126,7 +125,7 @@ def test_a_store_is_not_shared_between_running_loops() -> None:
 def test_a_retry_and_a_reset_cannot_be_committed_early(url: str) -> None:
     async def work() -> None:
         async with SqlStore(url) as store:
-            control = require_control(store, "this test")
+            control = store.control
             async with store.advance(await store.claim(KEY, "id-1", 0), 1, [_FIRST]) as tx:
                 await control.add_dead_letters(tx, "totals", [letter(1, "ValueError")])
             [(first, _)] = await control.waiting("totals")
@@ -162,33 +161,45 @@ def test_the_tables_may_be_in_another_schema(url: str) -> None:
 def role(url: str) -> Iterator[str]:
     """A role that may use the tables of version 0.1.0, the only ones, but not create any."""
     name = f"worker_{secrets.token_hex(4)}"
-    _apply(SqlStore(url))
-    run_sql(
-        url,
-        f"DROP TABLE {', '.join(_NEW_TABLES)}; CREATE ROLE {name} LOGIN PASSWORD 'secret';"
-        " REVOKE CREATE ON SCHEMA public FROM PUBLIC;"
-        f" GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {name}",
-    )
+    _apply(SqlStore(url), _FIRST)
+    run_sql(url, f"DROP TABLE {', '.join(_NEW_TABLES)}")
+    if "postgres" in url:
+        run_sql(url, f"CREATE ROLE {name} LOGIN PASSWORD 'secret'")
+        run_sql(url, "REVOKE CREATE ON SCHEMA public FROM PUBLIC")
+        drop = f"DROP OWNED BY {name}; DROP ROLE {name}"
+    else:
+        run_sql(url, f"CREATE USER {name}")  # MySQL's driver sends a password only over TLS
+        drop = f"DROP USER {name}"
+    _grant(url, name, _FIRST_TABLES)
     yield name
-    run_sql(url, f"DROP OWNED BY {name}; DROP ROLE {name}")
+    run_sql(url, drop)
 
 
-@pytest.mark.parametrize("url", POSTGRES, indirect=True)
-def test_a_role_that_may_not_create_tables(url: str, role: str) -> None:
-    store = SqlStore(make_url(url).set(username=role, password="secret"))
-    with capture_logs() as logs:
-        assert [_apply(store, _FIRST), _apply(store)] == [0, 1]
-    assert [line["event"] for line in logs] == ["control_tables_missing"]
-    assert store.control is None
-    _apply(SqlStore(url))
-    with pytest.raises(SetupError, match="past their dead letters"):
+def _grant(url: str, role: str, tables: list[str]) -> None:
+    for table in tables:
+        run_sql(url, f"GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {role}")
+
+
+@pytest.mark.parametrize("url", SERVERS, indirect=True)
+def test_a_role_that_may_not_create_tables_gets_a_remedy(url: str, role: str) -> None:
+    password = "secret" if "postgres" in url else ""
+    store = SqlStore(make_url(url).set(username=role, password=password))
+    with pytest.raises(SetupError, match="creating the tables") as refused:
         _apply(store)
-    run_sql(url, f"GRANT SELECT, INSERT, UPDATE, DELETE ON {', '.join(_NEW_TABLES)} TO {role}")
+    assert refused.value.code == "database-privilege"
+    assert refused.value.hint == (
+        "start the projection once with a role that may create tables; then grant the "
+        "projection's role SELECT, INSERT, UPDATE and DELETE on all tables bridge_projection_*"
+    )
+
+    assert _apply(SqlStore(url)) == 1
+    with pytest.raises(SetupError, match="grant the projection's role SELECT, INSERT"):
+        _apply(store)
+    _grant(url, role, _NEW_TABLES)
 
     async def park() -> None:
         async with store, store.advance(await store.claim(KEY, "id-1", 0), 2, ()) as tx:
-            control = require_control(store, "this test")
-            assert await control.add_dead_letters(tx, "totals", [letter(2, "ValueError")])
+            assert await store.control.add_dead_letters(tx, "totals", [letter(2, "ValueError")])
 
     asyncio.run(park())
 
@@ -277,7 +288,7 @@ def test_look_ups_do_not_read_other_entities(url: str) -> None:
     async def look_up(store: SqlStore) -> None:
         await store.known(KEY, keys[:5])
         for entity in ("7", "missing"):
-            await require_control(store, "this test").has_applied("totals", entity, 1)
+            await store.control.has_applied("totals", entity, 1)
         await store.claim(KEY, "id-1", 0)
 
     async def work() -> int:

@@ -12,7 +12,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import EntityKey, PartitionKey
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.records import RowEncoder
-from bridge.errors import ConfigError, OperatorError, SetupError
+from bridge.errors import ConfigError, OperatorError
 from bridge.kafka.factory import topic_names
 from bridge.projections import MemoryStore, Projection, SqlStore
 from bridge.projections.repairs import Repairs
@@ -275,15 +275,6 @@ def test_a_slow_batch_ends_between_two_events(tmp_path, monkeypatch, kind):
         assert stored == len(model.applied()) == (0 if model.transactional else 3)
 
     model.run(play)
-
-
-def test_a_store_without_control_is_refused_only_for_dead_letters():
-    store = MemoryStore()
-    store.control = None
-    asyncio.run(require_same_tags(Projection("p", ["a"], lambda *_: None, store), {"a": []}))
-    projection = Projection("p", ["a"], lambda *_: None, store, on_error="dead_letter")
-    with pytest.raises(SetupError, match="dead_letter"):
-        asyncio.run(require_same_tags(projection, {"a": []}))
 
 
 @pytest.mark.parametrize(

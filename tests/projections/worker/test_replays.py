@@ -46,7 +46,7 @@ class _Mailer:
         key, records = PartitionKey("mail", TOPIC, 0), list(map(_record, enumerate(self.topic)))
         records, applier = records[:end], new_applier(self.projection)
         while (claim := await self.store.claim(key, self.topic_id, 0)).next_offset < len(records):
-            claim = replace(claim, replays=await replays.read_replays(self.store, "mail"))
+            claim = replace(claim, replays=await replays.read_replays(self.store.control, "mail"))
             rest = records[claim.next_offset :]
             await applier.apply(claim, rest[: 1 if self.fails else None])
 

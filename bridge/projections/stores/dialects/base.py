@@ -45,20 +45,16 @@ class StoreDialect(ABC):
     """Builds and runs the statements of one database.
 
     Attributes:
-        requires_control: the store never runs without the tables of `StoreControl`.
-        has_control: those tables exist.
         session_query: returns the session's id and its `SessionSettings`.
         sessions_query: returns the ids of the server's sessions, at least of this user's.
         schema: that of the tables, as `find_schema` has returned it.
     """
 
     guard: ClassVar[type[TransactionGuard]]
-    requires_control: ClassVar[bool] = True
     session_query: ClassVar[str] = ""
     sessions_query: ClassVar[str] = ""
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
-        self.has_control = False
         self.schema = ""
         self._tables = tables
         self._quote = dialect.identifier_preparer

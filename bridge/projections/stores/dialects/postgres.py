@@ -41,7 +41,6 @@ class PostgresStoreDialect(StoreDialect):
     """Implements `StoreDialect` with one statement for all entities of a batch."""
 
     guard = PostgresGuard
-    requires_control = False  # a role that ran version 0.1.0 may be unable to create tables
     session_query = (
         "SELECT pg_backend_pid(), current_setting('search_path'), current_setting('role')"
     )
@@ -49,7 +48,7 @@ class PostgresStoreDialect(StoreDialect):
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
-        self._look_up = {waiting: self._look_up_query(waiting=waiting) for waiting in (False, True)}
+        self._look_up = self._look_up_query()
         self._remember = {table: self._upsert_query(table) for table in (tables.heads, tables.late)}
 
     async def isolate(self, connection: AsyncConnection, level: str) -> None:
@@ -76,8 +75,8 @@ class PostgresStoreDialect(StoreDialect):
         self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
     ) -> Sequence[Any]:
         values = {"projection": key.projection, "topic": key.topic, "source": source}
-        query = self._look_up[self.has_control]
-        return (await connection.execute(query, {**values, "ids": _bytea_array(ids)})).all()
+        found = await connection.execute(self._look_up, {**values, "ids": _bytea_array(ids)})
+        return found.all()
 
     async def remember(
         self,
@@ -104,7 +103,7 @@ class PostgresStoreDialect(StoreDialect):
         source: str | None = await connection.scalar(query, values)
         return source
 
-    def _look_up_query(self, *, waiting: bool) -> TextClause:
+    def _look_up_query(self) -> TextClause:
         tables, names = self._tables, self._names
         entity = "projection = :projection AND source = :source AND entity = wanted.id"
         matches = f"WHERE {entity} AND topic = :topic"
@@ -113,10 +112,8 @@ class PostgresStoreDialect(StoreDialect):
             f"(SELECT {HEAD} AS kind, sequence_nr FROM {heads} {matches})",
             f"(SELECT {LATE}, sequence_nr FROM {names[tables.late]} {matches} "
             f"AND EXISTS (SELECT FROM {late} {matches}) ORDER BY sequence_nr)",
+            f"(SELECT {WAITING}, 0 FROM {names[tables.dead_letters]} WHERE {entity} LIMIT 1)",
         ]
-        if waiting:
-            letters = names[tables.dead_letters]
-            found.append(f"(SELECT {WAITING}, 0 FROM {letters} WHERE {entity} LIMIT 1)")
         return text(
             f"SELECT kind, wanted.id, sequence_nr FROM unnest({_IDS}) AS wanted (id), "
             f"LATERAL ({' UNION ALL '.join(found)}) AS found"
