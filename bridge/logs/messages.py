@@ -119,7 +119,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "revoked_during_batch": "Partitions were revoked while a batch was being applied.",
     "topics_missing": "These topics do not exist yet.",
     "waiting_at_switch": "The partition waits for the records from before its topic grew.",
-    "cursors_unreadable": "The cursors cannot be read; grant that before the topic grows.",
+    "cursors_unreadable": "The cursors cannot be decoded; upgrade before the topic grows.",
     "dead_lettered": "Events were stored as dead letters; see `bridge projection dlq list`.",
     "restarting": "The projection has failed, and starts again after a pause.",
     "tables_not_transactional": "These tables do not use InnoDB; a handler must not write to them.",

@@ -22,6 +22,7 @@ from ruamel.yaml import YAML
 from bridge.config import load_config
 from bridge.config.env_source import variable_name
 from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.kafka.acl.errors import AclError
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import diagnosis
@@ -459,14 +460,16 @@ def test_the_printed_acls_are_enough_to_replay(secured_kafka, tmp_path, app, rol
 
 
 @pytest.mark.slow
-def test_a_projection_runs_without_any_acl_on_the_cursor_topic(secured_kafka, tmp_path, app):
-    """Version 0.1.0 needed none."""
+def test_a_projection_stops_without_its_acl_on_the_cursor_topic(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app, "relay")
     shop.bridge.run("relay", "--until-caught-up")
     acls = shop.acls("--role", "projections")
-    older = [acl for acl in acls if not acl["resource"]["name"].endswith("--cursors")]
-    assert len(older) == len(acls) - 1
-    secured_kafka.set_acls(app, older)
+    others = [acl for acl in acls if not acl["resource"]["name"].endswith("--cursors")]
+    assert len(others) == len(acls) - 1
+    secured_kafka.set_acls(app, others)
+    with pytest.raises(AclError, match=f"{app}--orders--cursors"):
+        shop.projected()
+    secured_kafka.set_acls(app, acls)
     assert shop.projected() == list(range(1, 21))
 
 

@@ -293,7 +293,6 @@ class Worker:
         # No other task ran since the fetch, so these claims belong to these records.
         owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
         if owned:
-            self._has_read = True
             await self._apply(owned, fetched)
         if not owned or self._barrier.waiting:  # a switch offset follows a marker
             await self._skip_markers()
@@ -357,6 +356,7 @@ class Worker:
     ) -> None:
         moved, topics = await self._claimer.check(owned)
         await self._barrier.update(owned, topics)
+        self._has_read = True  # records and cursors, so the ACLs of both were granted
         for tp, claim in owned.items():
             records = await self._barrier.admitted(tp, fetched[tp])
             async with self._batch:

@@ -13,7 +13,6 @@ from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.envelope.inbound import InboundRecord
 from bridge.errors import OperatorError
-from bridge.kafka.acl.errors import AclError
 from bridge.logs import get_logger
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.ports import PartitionId
@@ -118,8 +117,8 @@ class SwitchBarrier:
                 f"projection {self._projection.name}: the event at offset {record.offset} of "
                 f"{record.topic}[{record.partition}] was overtaken by later events of its entity: "
                 "the topic has had fewer partitions, and no readable cursor records the switch",
-                "grant the ACLs of `bridge acls --role projections`, or reset the topics if the "
-                "cursors were lost; then run `bridge projection reset --from-journal`",
+                "upgrade the workers if they have logged cursors_unreadable, or reset the topics "
+                "if the cursors were lost; then run `bridge projection reset --from-journal`",
                 code="projection-offsets",
             )
 
@@ -132,13 +131,13 @@ class SwitchBarrier:
         self._applied = {tp: offset.next_offset for tp, offset in stored.items()}
 
     async def _read_cursors(self, topic: TopicIdentity) -> Sequence[Cursor]:
-        """Return the cursors. Tolerate unreadable ones until the topic is known to have grown.
+        """Return the cursors. Tolerate undecodable ones until the topic is known to have grown.
 
-        Projections of version 0.1.0 did not read them, so they may lack the ACL.
+        Relays may be upgraded before the workers, and then write a schema that these do not know.
         """
         try:
             return await asyncio.to_thread(self._cursors_of, topic.name)
-        except (AclError, OperatorError) as e:
+        except OperatorError as e:
             before = self._histories.get(topic.name)
             if before is not None and before.counts != {topic.partitions}:
                 raise

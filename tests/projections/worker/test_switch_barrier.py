@@ -9,6 +9,7 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.partition_history import switched
 from bridge.core.projection.offsets import PartitionKey
 from bridge.envelope.inbound import InboundRecord
+from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
 from bridge.projections import Projection
 from bridge.projections.stores.memory import MemoryStore
@@ -27,8 +28,8 @@ class _Group:
 
     def _cursors(self, _):
         self.reads += 1
-        if self.stored is None:
-            raise AclError("denied")
+        if isinstance(self.stored, Exception):
+            raise self.stored
         return [replace(committed(1), topics=(self.stored,))]
 
     def admitted(self, topic, partition, *offsets):
@@ -65,11 +66,18 @@ def test_cursors_are_read_again_only_between_growth_and_its_acceptance():
     assert (group.admitted(_GROWN, 0, 3), group.admitted(_GROWN, 2, 0), group.reads) == ([], [], 3)
 
 
-def test_unreadable_cursors_are_tolerated_until_the_topic_grows():
+def test_a_missing_acl_on_the_cursors_is_an_error():
     group = _Group()
-    group.stored = None
-    assert group.admitted(_TWO, 0, 0) == [0]
+    group.stored = AclError("denied")
     with pytest.raises(AclError):
+        group.admitted(_TWO, 0, 0)
+
+
+def test_undecodable_cursors_are_tolerated_until_the_topic_grows():
+    group = _Group()
+    group.stored = OperatorError("the cursor has an unknown schema")
+    assert group.admitted(_TWO, 0, 0) == [0]
+    with pytest.raises(OperatorError, match="unknown schema"):
         group.admitted(_GROWN, 0, 1)
     group.stored = _SWITCHED
     assert group.admitted(_GROWN, 2, 0) == []
