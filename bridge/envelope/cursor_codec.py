@@ -160,8 +160,8 @@ def _position_record(position: Position) -> tuple[str, Record]:
 def _tally_record(position: WatermarkPosition) -> Record:
     """Encode the statistics and the baseline.
 
-    A new field would need a new schema, which earlier releases cannot read after a rollback. They
-    do skip each key of the map `found` whose count is 0, so two such keys hold the newer values.
+    The schema has no fields for the baseline and the count of deleted events. So two keys of the
+    map `found` hold them, and their count of 0 sets them apart from the real ones.
     """
     tally = position.tally
     record = {field.name: getattr(tally, field.name) for field in fields(tally)}

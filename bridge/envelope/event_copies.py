@@ -2,7 +2,7 @@
 
 A copy follows its dead letter in the same topic and transaction. It is one line of JSON and then
 the payload, cut into as many records as the topic's size limit requires. The line's member
-``original`` is the row as it was read. Versions before 0.4.0 neither write nor read it.
+``original`` is the row as it was read. Copies from before version 0.4.0 lack it.
 """
 
 import json

@@ -38,7 +38,6 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 _ENTITY = AvroObject("parked entity", "parked-entity-2.avsc", "parked-entity.avsc")
-_ENTITY_WITHOUT_CODE = AvroObject("parked entity", "parked-entity.avsc")
 _REGISTRY_SENTENCE = "it waits for the schema registry, and is released when that is back"
 """Stands for `REGISTRY_UNAVAILABLE` in the reason of a record without a reason code."""
 
@@ -114,20 +113,16 @@ def _chunk_key(key: ParkingKey, first: int) -> bytes:
 
 
 def encode_entity(entity: ParkedEntity) -> bytes:
-    """Encode an entity's parked state, without its chunks.
-
-    It gets the first schema unless it needs the second, so that older relays can still take over.
-    """
+    """Encode an entity's parked state, without its chunks."""
     record = {
         "persistence_id": persistence_id_bytes(entity.persistence_id),
         "waiting": _run_records(entity.head),
         "order_from": entity.order_from,
         "reason": truncate_text(entity.reason),
         "parked_at_ms": entity.parked_at_ms,
+        "reason_code": entity.reason_code,
     }
-    if entity.reason_code is None and _REGISTRY_SENTENCE not in entity.reason:
-        return _ENTITY_WITHOUT_CODE.encode(record)
-    return _ENTITY.encode({**record, "reason_code": entity.reason_code})
+    return _ENTITY.encode(record)
 
 
 def encode_request(request: ReleaseRequest) -> bytes:

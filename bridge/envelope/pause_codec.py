@@ -1,8 +1,7 @@
 """The records in partition 0 of the parked topic that pause a journal's relays.
 
-A pause has the form of a release request, the only record that relays of earlier versions expect
-from outside their transactions. They complete it with a tombstone for the entity that its value
-names. That is a no-op under another key, so the pause stays.
+A pause has the form of a release request: commands write both outside the relays' transactions,
+and pauses are stored in that form. Its key sets it apart from the requests for entities.
 """
 
 import json

@@ -53,7 +53,7 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
     except FencedError as e:
         raise FencedError(
             f"{e.what}; the others are paused",
-            "stop these relays, which may be older than version 0.3.0, or run `bridge resume`",
+            "stop these relays, or run `bridge resume`",
             code=e.code,
         ) from e
     if all(pause.name == OPERATOR for pause in store.active()):  # a command fences by itself

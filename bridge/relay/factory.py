@@ -180,7 +180,7 @@ def require_no_running_relays(config: Config, journal: str, brokers: Brokers) ->
             names = ", ".join(member.owner for member in members or ()) or "unknown ones"
             raise FencedError(
                 f"journal {journal}: relays are running for it: {names}",
-                "stop them first, or run `bridge pause`, which relays before version 0.3.0 ignore; "
+                "stop them first, or run `bridge pause`; "
                 "`bridge status` shows how far they have published",
                 code="relays-running",
             )

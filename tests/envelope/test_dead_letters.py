@@ -42,6 +42,11 @@ _GOLDEN_LOST = "c301af0ea1c13d9649e304060a121200"
 _GOLDEN_REQUEST = "c3014d4944619aecd1730e6f726465722d310472310206046d650677687902"
 """As the first version wrote them: a reader must understand these for ever."""
 
+_GOLDEN_ENTITY_2 = (
+    "c301f20a118bfd279f420e6f726465722d3104060a1212000612746f6f206c6172676580a0abfef96200"
+)
+"""In the second schema, as 1.1.0 writes and reads it."""
+
 
 def _records() -> ParkingRecords:
     dead_letters = facts(_DLQ, max_message_bytes=_LIMIT)
@@ -174,7 +179,11 @@ def test_lost_events_are_known_by_their_numbers() -> None:
 def test_the_bytes_of_state_and_request_stay_readable() -> None:
     entity = ParkedEntity("order-1", ((3, 5), (9, 9)), 3, "too large", 1_700_000_000_000)
     request = ReleaseRequest("order-1", "r1", 3, "me", "why", 1)
-    assert encode_entity(entity).hex() == _GOLDEN_ENTITY
+    assert encode_entity(entity).hex() == _GOLDEN_ENTITY_2
+    for stored in (_GOLDEN_ENTITY, _GOLDEN_ENTITY_2):
+        ledger = ParkedLedger()
+        ledger.apply(entity_key("order-1"), bytes.fromhex(stored))
+        assert ledger.entities == {"order-1": entity}
     assert encode_request(request).hex() == _GOLDEN_REQUEST
     assert encode_lost(entity.waiting).hex() == _GOLDEN_LOST
 

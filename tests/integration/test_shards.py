@@ -126,7 +126,7 @@ def test_resharding_is_refused_while_a_relay_ignores_the_pause(make_stage: Stage
     stage = _stage(make_stage, 1)
     stage.append(_backlog("a", 1))
     config = load_config(stage.bridge.config, {})
-    relay = assemble_relay(config, "orders", until_caught_up=False)  # no gate, as before 0.3.0
+    relay = assemble_relay(config, "orders", until_caught_up=False)  # it has no gate for pauses
     running = in_background(relay.run)
     try:
         stage.wait_for(stage.stored())  # so there is a cursor to reshard

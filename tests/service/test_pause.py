@@ -1,9 +1,6 @@
 """Real relays under `bridge pause`, and under the commands that pause them."""
 
-import subprocess
-import sys
 import time
-from pathlib import Path
 
 import pytest
 
@@ -11,8 +8,10 @@ from bridge.cli.entry_point import run
 from bridge.config import load_config
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import PausedError
+from bridge.kafka.client.lifecycle import in_background
 from bridge.kafka.factory import pause_store
 from bridge.ops.pause import relays_paused
+from bridge.relay.factory import assemble_relay
 from tests.integration.administration import Administrator
 from tests.integration.stage import rows
 from tests.service.port import served
@@ -193,24 +192,21 @@ def test_a_relay_that_starts_in_a_pause_keeps_the_replication_slot_active(make_s
 
 
 @pytest.mark.slow
-def test_a_relay_of_version_0_2_ignores_a_pause_and_leaves_it_in_place(make_stage, tmp_path):
-    archive = ["git", "archive", "eff6f43", "bridge", "schemas"]
-    code = subprocess.run(archive, cwd=Path(__file__).parents[2], capture_output=True, check=True)
-    subprocess.run(["tar", "-x"], input=code.stdout, cwd=tmp_path, check=True)
+def test_a_relay_that_ignores_a_pause_is_reported_and_the_pause_stays(make_stage):
     stage = make_stage(_SHORT_SESSION)
-    old = [sys.executable, "-m", "bridge", "-c", str(stage.bridge.config)]
-    subprocess.run([*old, "init"], cwd=tmp_path, check=True)
     stage.append(rows("a", 2))
-    with subprocess.Popen([*old, "relay"], cwd=tmp_path) as relay:
-        try:
-            stage.wait_for(stage.stored())
-            refused = stage.bridge.end_of_call("pause", "--reason", "mine")
-            assert (refused.code, "older than version 0.3.0" in refused.err) == (5, True)
-            stage.append(rows("a", 2, start=3))
-            stage.wait_for(stage.stored())
-        finally:
-            relay.terminate()
-    assert relay.returncode == 0
+    config = load_config(stage.bridge.config, {})
+    relay = assemble_relay(config, "orders", until_caught_up=False)  # it has no gate for pauses
+    running = in_background(relay.run)
+    try:
+        stage.wait_for(stage.stored())
+        refused = stage.bridge.end_of_call("pause", "--reason", "mine")
+        assert (refused.code, "stop these relays" in refused.err) == (5, True)
+        stage.append(rows("a", 2, start=3))
+        stage.wait_for(stage.stored())
+    finally:
+        relay.stop()
+        running.result(60)
     assert _status(stage)["pause"]["reason"] == "mine"
     stage.judge()
 

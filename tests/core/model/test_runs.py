@@ -63,7 +63,7 @@ def test_one_more_event_writes_one_small_record_however_many_wait():
     assert after.chunks.earlier is entity.chunks.earlier
 
 
-def test_an_entity_that_earlier_versions_could_park_has_the_record_that_they_read():
+def test_an_entity_with_few_ranges_has_only_its_own_record():
     entity = _with_even_numbers(runs.MAX_RUNS)
     assert list(entity_entries(entity.key, None, entity)) == [
         (b"entity/a/1", encode_entity(entity))
