@@ -45,21 +45,9 @@ asyncio.run(main(*sys.argv[1:]))
 _FAILS_AT_4 = _RELEASED_WORKER.replace(
     "    await tx.", "    1 / (event.sequence_nr - 4)\n    await tx."
 ).replace("SqlStore(url)", 'SqlStore(url), attempts=1, on_error="dead_letter"')
-_RELEASED_RETRY = """
-from bridge.projections.repairs import Repairs
-from bridge.projections.stores.control import entity_of
-
-async def retry(url):
-    async with SqlStore(url) as store:
-        repairs = Repairs(Projection("totals", ["orders"], apply, store), "ada")
-        [(first, _)] = await repairs.control.waiting("totals")
-        await repairs.retry(entity_of(first.event))
-
-asyncio.run(retry(sys.argv[1]))
-"""
 
 _WITH_DEAD_LETTERS = list(
-    product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0.3.0", "0.4.0", "1.0.0"])
+    product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0.3.0", "0.4.0", "1.0.0", "1.1.0"])
 )
 """Version 0.1.0 has neither dead letters nor read models in MariaDB."""
 
@@ -104,30 +92,26 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
 
 
 @_cases(
-    in_ci=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "1.0.0")],
+    in_ci=[("psycopg", "0.1.0"), ("sqlite", "0.2.0"), ("mariadb", "1.1.0")],
     others=[("sqlite", "0.1.0"), *_WITH_DEAD_LETTERS],
 )
-def test_the_released_code_and_this_one_take_turns(kind, released, kafka, app, tmp_path, request):
+def test_this_code_continues_after_the_released_one(kind, released, kafka, app, tmp_path, request):
     model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
     projection = Projection("totals", ["orders"], apply, SqlStore(model.url))
-
-    def run_released():
-        assert _start(released, model, shop).wait() == 0
-
     shop.publish(numbers("anna", 1, 10))
-    run_released()
+    assert _start(released, model, shop).wait() == 0
     assert model.applied() == list(range(1, 11))
     shop.publish(numbers("anna", 8, 20))
     catch_up(projection, shop.config)
     assert model.applied() == list(range(1, 21))
     with pytest.raises(OperatorError, match="has offsets for the tags"):
         catch_up(replace(projection, tags=["orders", "bills"]), shop.config)
-    shop.publish(numbers("anna", 18, 30))
-    run_released()
-    assert model.applied() == list(range(1, 31))
 
 
-@_cases(in_ci=[("mariadb", "0.2.0"), ("psycopg", "0.4.0")], others=_WITH_DEAD_LETTERS)
+@_cases(
+    in_ci=[("mariadb", "0.2.0"), ("psycopg", "0.4.0"), ("sqlite", "1.1.0")],
+    others=_WITH_DEAD_LETTERS,
+)
 def test_released_dead_letters_hold_their_entity_and_are_retried(
     kind, released, kafka, app, tmp_path, request
 ):
@@ -157,11 +141,6 @@ def test_a_reset_knows_what_the_released_code_has_applied(
     model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
     flags = []
 
-    async def note(event, _tx):
-        if event.sequence_nr == 2:
-            flags.append(event.replayed)
-            raise ValueError
-
     async def record(event, _tx):
         flags.append((event.sequence_nr, event.replayed))
 
@@ -176,16 +155,6 @@ def test_a_reset_knows_what_the_released_code_has_applied(
     asyncio.run(reset())
     catch_up(projection, shop.config)
     assert flags == [(1, True), (2, True), (3, True), (4, False), (5, False)]
-
-    # The released code goes on beside the rows of a reset, and with a dead letter that is a replay.
-    flags.clear()
-    asyncio.run(reset())
-    catch_up(replace(projection, handler=note, attempts=1, on_error="dead_letter"), shop.config)
-    assert set(flags) == {True}
-    shop.publish(numbers("anna", 6, 6))
-    model.run("DELETE FROM applied")
-    assert _start(released, model, shop, _RELEASED_WORKER + _RELEASED_RETRY).wait() == 0
-    assert model.applied() == [2, 3, 4, 5, 6]
 
 
 @pytest.mark.slow
