@@ -28,6 +28,7 @@ LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),
     frozenset({"journals", "kafka"}),
+    frozenset({"migrations"}),
     frozenset({"relay", "projections"}),
     frozenset({"alembic", "opentelemetry", "ops", "testing"}),
     frozenset({"demo", "service"}),
@@ -254,8 +255,11 @@ def _packages(module: str) -> set[str]:
 
 
 def backend_violations(module: str, source: str) -> list[str]:
-    """Imports of a backend from outside its folder. The demo creates its own databases."""
-    if module == "bridge.journals.registry" or _part(module) == "demo":
+    """Imports of a backend from outside its folder.
+
+    The demo creates its own databases, and a migration extends its backend's installer.
+    """
+    if module == "bridge.journals.registry" or _part(module) in ("demo", "migrations"):
         return []
     imported = {package for name in _imports(module, source) for package in _packages(name)}
     others = (imported & _BACKENDS) - _packages(module)

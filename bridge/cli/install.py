@@ -16,26 +16,27 @@ __all__ = ["init", "uninstall"]
 @relay_role_option("Grant the relay's privileges to this role.")
 @pass_state
 def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | None) -> None:
-    """Create the database objects that the relay needs.
+    """Create the database objects that the relay needs, or migrate those of an earlier release.
 
     Applications can keep writing meanwhile.
     """
-    from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
+    from bridge.migrations.triggers import open_migrating_installer  # noqa: PLC0415 - slow
     from bridge.ops import install, install_remarks  # noqa: PLC0415 - slow
     from bridge.ops.check.configuration import trigger_order_remark  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
-    installer = open_installer(state.config, name)
+    installer = open_migrating_installer(state.config, name)
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return
     unchecked = install.replace_purged_start(state.config, name, installer)
     left_out = install.install_journal(state.config, name, installer, relay_role)
+    unproven = install.migrate_clean_up(state.config, name)
     click.echo(f"journal {name}: installed")
     where = install_remarks.placement(state.config.journals[name], installer)
     other = install_remarks.other_installation(state.config, name, installer)
     order = trigger_order_remark(state.config, name)
-    for remark in filter(None, (left_out, unchecked, where, other, order)):
+    for remark in filter(None, (left_out, unproven, unchecked, where, other, order)):
         click.echo(f"journal {name}: {remark}")
 
 

@@ -21,7 +21,6 @@ from bridge.core.model.limits import STAND_IN_PREFIX
 
 __all__ = [
     "NO_TAGS",
-    "UNNUMBERED",
     "CleanUpReport",
     "DeletionProof",
     "FilterHistory",
@@ -29,9 +28,6 @@ __all__ = [
     "OldRow",
     "TagFilter",
 ]
-
-UNNUMBERED: Final = 0
-"""The number in a receipt of release 0.4.0, which cleaned up only without a tag filter."""
 
 KeptBecause = Literal["parked", "filtered", "unproven", "refused", "locked", "tombstone"]
 """Why an old row stays. ``refused``: by the database. The values are public."""
@@ -174,11 +170,7 @@ class DeletionProof:
         """
         discarded = [self.discarded[entity] for entity in self._same_entity(row, self.discarded)]
         unknown_until = max(history.unknown_until for history in self.histories)
-        if number == UNNUMBERED and not discarded:
-            # A receipt of 0.4.0 proves the read, but has no number. It is judged as the last event
-            # that this release may have read. With a discarded event, it might be that one.
-            number = unknown_until
-        elif number <= unknown_until or number in self.shared:
+        if number <= unknown_until or number in self.shared:
             return False  # its tag filter is unknown, or the relay may have dropped it as a repeat
         if any(self.published_as(number) in numbers for numbers in discarded):
             return False

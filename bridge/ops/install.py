@@ -3,9 +3,11 @@
 import json
 import time
 from contextlib import closing, suppress
+from functools import partial
 
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
+from bridge.core.model.numbering import last_number
 from bridge.errors import BridgeError, SetupError, shortened
 from bridge.journals.ports.journal import Installer
 from bridge.journals.ports.outbox_table import Marks
@@ -13,9 +15,11 @@ from bridge.journals.ports.start import HasPurgeableStart
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark
+from bridge.migrations.receipts import KafkaProgress, migrate_receipts
 from bridge.ops.context import JournalContext
+from bridge.relay.process.outbox_purger import published_by_all
 
-__all__ = ["install_journal", "replace_purged_start"]
+__all__ = ["install_journal", "migrate_clean_up", "replace_purged_start"]
 
 
 def replace_purged_start(config: Config, name: str, installer: Installer) -> str | None:
@@ -65,6 +69,25 @@ def install_journal(
             return None
         table.note_marks(json.dumps(note))
     return left_out
+
+
+def migrate_clean_up(config: Config, name: str) -> str | None:
+    """Migrate the proof of published rows; return a remark if some rows are left without it."""
+    if not migrate_receipts(config, name, partial(_published, config, name)):
+        return None
+    return (
+        "some rows of an earlier release cannot be proved as published, so the clean-up keeps "
+        "them; once the relays run, `bridge verify --write-receipts` compares them with the topics"
+    )
+
+
+def _published(config: Config, name: str) -> KafkaProgress:
+    progress = published_by_all(config, name, JournalContext(config, name).brokers)
+    if progress is None:
+        return KafkaProgress()
+    parked = {entity.persistence_id for entity in progress.parked}
+    discarded = {persistence_id for persistence_id, _ in progress.discarded}
+    return KafkaProgress(last_number(progress.cursor.position), parked | discarded)
 
 
 def _left_out(journal: str, sent: SentMark, marks: Marks) -> str:

@@ -12,6 +12,7 @@ from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.ports.findings import Outdated
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.health import OutboxSize
 from bridge.journals.ports.journal import Installer
@@ -270,7 +271,8 @@ def _lost_from_backfill(context: JournalContext, installer: Installer) -> str | 
 
 def _missed_by_trigger(installer: Installer) -> str | None:
     try:
-        problem = next((finding.what for finding in installer.inspect().errors), None)
+        errors = installer.inspect().errors
+        problem = next((found.what for found in errors if not isinstance(found, Outdated)), None)
     except (SetupError, OperatorError) as e:
         problem = e.what
     return problem and (

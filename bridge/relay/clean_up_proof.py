@@ -19,14 +19,13 @@ from bridge.core.model.numbering import last_number
 from bridge.core.relay.effects import Attached
 from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.ports.outbox_table import OutboxTable
+from bridge.journals.ports.outbox_table import FILTERS_KEY, OutboxTable
 from bridge.journals.registry import open_outbox_table, renumbering_of
 from bridge.kafka.client.brokers import Brokers
 from bridge.relay.process.outbox_purger import published_by_all
 
 __all__ = ["FilterRecorder", "ProofReader", "add_verified", "can_be_cleaned", "revoke_proofs"]
 
-_FILTERS_KEY = "tag_filters {shard}"
 _VERIFIED_KEY = "verified_numbers"
 _ALL_TAGS = TagFilter(include=("*",))
 
@@ -80,7 +79,7 @@ class FilterRecorder(ForwardingReader):
             history = history.with_earlier(NO_TAGS, highest)
         if history.current != self._filter:
             history = replace(history.with_earlier(history.current, highest), current=self._filter)
-        table.store(_FILTERS_KEY.format(shard=self._shard), history.text)
+        table.store(FILTERS_KEY.format(shard=self._shard), history.text)
 
 
 def revoke_proofs(config: Config, name: str, cursors: Sequence[Cursor]) -> None:
@@ -90,7 +89,7 @@ def revoke_proofs(config: Config, name: str, cursors: Sequence[Cursor]) -> None:
     with closing(open_outbox_table(config, name)) as table:
         if (history := _history(table, 0)) is not None:
             highest = max(table.highest_read(cursor.position) for cursor in cursors)
-            table.store(_FILTERS_KEY.format(shard=0), history.with_earlier(NO_TAGS, highest).text)
+            table.store(FILTERS_KEY.format(shard=0), history.with_earlier(NO_TAGS, highest).text)
         table.store(_VERIFIED_KEY, "{}")
 
 
@@ -107,7 +106,7 @@ def _verified(table: OutboxTable) -> dict[str, IdRanges]:
 
 
 def _history(table: OutboxTable, shard: int) -> FilterHistory | None:
-    text = table.stored(_FILTERS_KEY.format(shard=shard))
+    text = table.stored(FILTERS_KEY.format(shard=shard))
     return None if text is None else FilterHistory.parse(text)
 
 

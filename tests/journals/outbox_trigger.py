@@ -13,6 +13,7 @@ import pytest
 from bridge.core.model.limits import STAND_IN_PREFIX, EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.ports.findings import Outdated
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.ports.verify import VerifySource
@@ -21,7 +22,14 @@ from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.contracts.outbox import OutboxSubject, parked, purge
 from tests.ops.verify.content_check import require_same_content
 
-__all__ = ["TriggerContract", "TriggerSubject", "frozen_statements", "odd_rows", "reasons"]
+__all__ = [
+    "TriggerContract",
+    "TriggerSubject",
+    "assert_outdated",
+    "frozen_statements",
+    "odd_rows",
+    "reasons",
+]
 
 
 class TriggerSubject(ForeignSubject, OutboxSubject, ABC):
@@ -66,6 +74,15 @@ class TriggerSubject(ForeignSubject, OutboxSubject, ABC):
     def loosen(self) -> None:
         self.run("DROP TABLE events")
         self.run(self.loose_table)
+
+
+def assert_outdated(subject) -> None:
+    """Assert that a reader refuses the installation for its format alone, and names `init`."""
+    [found] = subject.installer().inspect().errors
+    assert isinstance(found, Outdated)
+    with pytest.raises(SetupError, match="has the format of an earlier release") as refusal:
+        Reading(subject)
+    assert refusal.value.hint.startswith("run `bridge init`")
 
 
 def frozen_statements(path: Path) -> list[str]:
@@ -199,19 +216,18 @@ class TriggerContract:
         with pytest.raises(SetupError, match="several rows of event 'p'/1"):
             subject.installer().install(None)
 
-    def test_format_1_is_read_and_upgraded_with_its_copies(self, subject: TriggerSubject) -> None:
+    def test_format_1_is_refused_until_init_and_keeps_its_copies(
+        self, subject: TriggerSubject
+    ) -> None:
         subject.loosen()
         subject.install_format_1()
-        assert "has format 1" in str(subject.installer().inspect().warnings)
-        reading = Reading(subject)
-        subject.commit(("p", 1))
-        assert keys(reading.poll()) == [("p", 1)]
-        subject.commit(("p", 2))
+        subject.commit(("p", 1), ("p", 2))
+        assert_outdated(subject)
         subject.installer().install(None)
         subject.insert("NULL, 1, '1', 'a', 1")
-        assert "format 1" not in str(subject.installer().inspect().findings)
+        reading = Reading(subject)
         rows = reading.poll()
-        assert (keys(rows[:1]), len(rows)) == ([("p", 2)], 2)
+        assert (keys(rows[:2]), len(rows)) == ([("p", 1), ("p", 2)], 3)
         reading.restart()
 
     def test_a_changed_configuration_needs_init(self, subject: TriggerSubject) -> None:

@@ -1,17 +1,17 @@
 """The clean-up goes on from the receipts of earlier releases; those of 0.4.0 have no numbers."""
 
-import os
-import subprocess
-import sys
+import json
 from functools import partial
 
 import pytest
 
-from tests.integration.cleaning import left_by_clean_up, table_of
+from bridge.config import load_config
+from bridge.ops.context import JournalContext
+from tests.hostile.relays import Relay
+from tests.integration.cleaning import clean_up, left_by_clean_up
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.poller import PolledOutbox, url_of
 from tests.upgrade.releases import run_released
-from tests.waiting import wait_until
 
 
 @pytest.mark.sampled
@@ -32,75 +32,108 @@ def test_only_a_receipt_of_0_4_0_is_proof_until_verify_has_run(
     outbox.add("read with clean-up")
     old("relay", "--until-caught-up")
 
+    outbox.bridge.call("init")
     outbox.add("after the upgrade")
     unproven = [] if log else ["read with clean-up"]
     assert left_by_clean_up(outbox) == ["backfill", "left out", *unproven]
     outbox.bridge.end_of_call("verify", "--write-receipts")
     assert left_by_clean_up(outbox) == ["left out"]
-
-    outbox.add("after a rollback")
-    old("relay", "--until-caught-up")
-    assert set(outbox.written) - set(outbox.consumed()) == {"left out"}
-    assert outbox.consumed().items() <= outbox.written.items()
+    assert outbox.consumed() == {k: v for k, v in outbox.written.items() if k != "left out"}
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("released", ["0.4.0"], indirect=True)
 @pytest.mark.parametrize("product", ["postgresql", "mariadb"])
-def test_bundled_receipts_outlast_a_rollback(request, released, tmp_path, kafka, app, product):
-    stage = OutboxStage(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
-    stage.create_outbox()
-    stage.configure({"relay": {"batch_max_records": 5_000}}, delete_after_ms=0)
-    stage.bridge.call("init")
-    stage.write("a", *range(1_000))
-    stage.drain()
-    stage.write("a", 1_000)
-    run_released(released, stage.bridge, "relay", "--until-caught-up")
-    assert stage.values() == {"a": list(range(1_001))}
-    with table_of(stage) as table:
-        assert table.split_bundles()
-        assert [len(row.numbers) for row in table.old_rows(2_000)] == [1] * 1_001
+def test_a_receipt_of_0_4_0_does_not_prove_a_discarded_event(
+    request, released, tmp_path, kafka, app, product
+):
+    """Here `init` comes late, after a relay has recorded its tag filter."""
+    outbox = PolledOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
+    old = partial(run_released, released, outbox.bridge)
+    limited = {"relay": {"max_payload_bytes": 2_000}}
+    outbox.configure_for(log=True, delete_after_ms=86_400_000, more=limited)
+    old("init")
+    outbox.add("published")
+    too_large = json.dumps("x" * 3_000)
+    insert = "INSERT INTO outbox (topic, message_key, body) VALUES (:topic, 'discarded', :body)"
+    outbox.sql(insert, topic=outbox.topic, body=too_large)
+    old("relay", "--until-caught-up")
+    context = JournalContext(load_config(outbox.bridge.config, {}), "orders")
+    [parked] = context.ledger().entities.values()
+    with Relay(outbox.bridge):
+        outbox.bridge.call("dlq", "discard", "discarded", str(parked.first))
+
+    outbox.configure_for(log=True, delete_after_ms=0)
+    assert left_by_clean_up(outbox) == ["discarded", "published"]
+    assert "bridge verify --write-receipts" in outbox.bridge.call("init")
+    assert left_by_clean_up(outbox) == ["discarded"]
+    assert "bridge verify" not in outbox.bridge.call("init")
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("released", ["1.0.0"], indirect=True)
+@pytest.mark.parametrize("released", ["0.1.0", "0.2.0", "0.3.0"], indirect=True)
 @pytest.mark.parametrize("product", ["postgresql", "mariadb"])
-def test_1_0_0_and_this_release_delete_on_each_others_receipts(
+def test_rows_that_an_old_trigger_has_seen_are_published_once_and_stay(
     request, released, tmp_path, kafka, app, product
 ):
+    """Such a trigger left no trace of a row with a reused id, so its rows have no proof."""
+    outbox = OutboxStage(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
+    old = partial(run_released, released, outbox.bridge)
+    outbox.sql(
+        "CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid varchar(99),"
+        " type text, payload text)"
+    )
+
+    def add(n):
+        outbox.sql(f"""INSERT INTO outbox VALUES ({n}, 'order', 'a', 'A', '{{"n": {n}}}')""")
+
+    outbox.configure(ordering="auto")
+    old("init")
+    add(1)
+    old("relay", "--until-caught-up")
+    add(2)
+
+    outbox.configure(ordering="auto", delete_after_ms=0)
+    refused = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert (refused.code, "the format of an earlier release" in refused.err) == (3, True)
+    outbox.bridge.call("init")
+    add(3)
+    outbox.drain()
+    clean_up(outbox, lambda: (add(4), outbox.drain()))
+    assert outbox.values() == {"a": [1, 2, 3, 4]}
+    assert outbox.sql("SELECT id FROM outbox WHERE id < 4 ORDER BY id") == [(1,), (2,)]
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("released", ["1.0.0", "1.1.0"], indirect=True)
+@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
+def test_numbered_receipts_are_proof_without_init(request, released, tmp_path, kafka, app, product):
     outbox = PolledOutbox(tmp_path, url_of(request, product), kafka.bootstrap_servers, app)
     old, other = partial(run_released, released, outbox.bridge), f"{outbox.topic}.billing"
     outbox.configure_for(log=True, delete_after_ms=86_400_000, topics={"exclude": [other]})
     old("init")
-    outbox.add("read by 1.0.0")
+    outbox.add("read earlier")
     old("relay", "--until-caught-up")
     outbox.add("read now")
     outbox.add("left out", topic=other)
     outbox.drain()
-    outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key = 'read by 1.0.0'")
+    outbox.sql("UPDATE outbox SET created_at = '2020-01-01' WHERE message_key = 'read earlier'")
     assert left_by_clean_up(outbox) == ["left out", "read now"]
 
     outbox.configure_for(log=True, delete_after_ms=0, topics={"exclude": [other]})
-    command = [sys.executable, "-m", "bridge", "-c", str(outbox.bridge.config), "relay"]
-    with subprocess.Popen(command, cwd=released, env={"PATH": os.environ["PATH"]}) as relay:
-        try:
-            wait_until(lambda: outbox.keys_in_table() == ["left out"], 90, "1.0.0 has cleaned up")
-        finally:
-            relay.terminate()
+    assert left_by_clean_up(outbox) == ["left out"]
     assert set(outbox.written) - set(outbox.consumed()) == {"left out"}
 
 
 @pytest.mark.parametrize("released", ["1.0.0"], indirect=True)
 @pytest.mark.servers
-def test_1_0_0_and_this_release_go_on_after_each_others_purges(
-    request, released, tmp_path, kafka, app
-):
+def test_this_release_goes_on_after_the_purges_of_1_0_0(request, released, tmp_path, kafka, app):
     """With the trigger on MariaDB, the two record purged copies in different places."""
     outbox = PolledOutbox(tmp_path, url_of(request, "mariadb"), kafka.bootstrap_servers, app)
     old = partial(run_released, released, outbox.bridge)
     outbox.configure_for(log=False, delete_after_ms=0)
     old("init")
-    for relay in (old, outbox.bridge.run, old, outbox.bridge.run):
+    for relay in (old, old, outbox.bridge.run, outbox.bridge.run):
         outbox.add("a", "b")
         relay("relay", "--until-caught-up")
     assert outbox.sql("SELECT count(*) FROM bridge_purged") != [(0,)]

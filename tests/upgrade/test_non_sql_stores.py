@@ -1,7 +1,4 @@
-"""1.0.0 and this release take turns on a store whose application deletes after snapshots.
-
-This release adds a baseline and a count to the cursor, heads without an event, and notes.
-"""
+"""This release goes on from the cursors and heads of a store whose application deletes events."""
 
 from functools import partial
 
@@ -22,8 +19,8 @@ def mongodb_journal(mongodb, mongodb_url):
 
 
 @pytest.mark.stores
-@pytest.mark.parametrize("released", ["1.0.0"], indirect=True)
-def test_1_0_0_goes_on_from_heads_that_have_passed_deleted_events(
+@pytest.mark.parametrize("released", ["1.0.0", "1.1.0"], indirect=True)
+def test_only_the_events_that_were_deleted_unpublished_are_reported(
     released, mongodb_journal, kafka, app, tmp_path
 ):
     journal = mongodb_journal
@@ -42,8 +39,6 @@ def test_1_0_0_goes_on_from_heads_that_have_passed_deleted_events(
 
     shop.write("p", 5, 5)
     shop.write("wiped", 4, 4)
-    old("relay", "--until-caught-up")
-    old("status")
     shop.write("p", 6, 6)
     assert '"level": "error"' not in shop.drain()
     assert shop.published() == [("p", 1), ("p", 2), ("p", 5), ("p", 6), ("wiped", 4)]

@@ -63,14 +63,18 @@ def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(
         db.execute("PRAGMA journal_mode = wal")
         db.executescript(_recorded(version, "sql", app))
 
-        warning = "has format 1" if version == 1 else "is older than format 4"
-        assert (warning in bridge.call("check", "--connect")) == (version < 4)
+        if version < 4:
+            refused = bridge.end_of_run("relay", "--until-caught-up")
+            assert (refused.code, published()) == (3, ["a/1", "a/2"])
+            assert "the format of an earlier release" in refused.err
+            assert "run `bridge init`" in refused.err
+            bridge.call("init")
+        assert "bridge init" not in bridge.call("check", "--connect")
         bridge.call("relay", "--until-caught-up")
         assert published() == ["a/1", "a/2", "a/3", "b/1"]
 
         db.execute("INSERT INTO events VALUES ('a', 4, '{}', 'red', 1700000000000)")
         bridge.call("init")
-        assert "bridge init" not in bridge.call("check", "--connect")
         db.execute("INSERT INTO events VALUES ('a', 5, '{}', 'red', 1700000000000)")
         for table in ("events", "bridge_outbox"):
             db.execute(f"UPDATE {table} SET payload = '{{}}' WHERE payload IS NULL")

@@ -3,12 +3,11 @@
 These tests need the repository's history.
 """
 
-import json
 import os
 import subprocess
 import sys
 import threading
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from itertools import count
 
 import pytest
@@ -16,12 +15,8 @@ import sqlalchemy
 
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
-from tests.integration.outbox_stage import OutboxStage
-from tests.service.port import served
-from tests.upgrade.releases import extract
+from tests.services.mysql import READABLE_LOG
 from tests.waiting import wait_until
-
-pytestmark = pytest.mark.slow
 
 EVENTS = """CREATE TABLE events (persistence_id varchar(255) NOT NULL, sequence_nr bigint NOT NULL,
   payload text, tags text, timestamp bigint NOT NULL, PRIMARY KEY (persistence_id, sequence_nr))"""
@@ -39,7 +34,7 @@ def sqlite_url(tmp_path):
 
 @pytest.fixture
 def mariadb_url(mysql_database):
-    return mysql_database("mariadb")
+    return mysql_database("mariadb", **READABLE_LOG)
 
 
 @contextmanager
@@ -67,6 +62,7 @@ def _writing(add):
     assert errors == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("database", "journal"),
     [
@@ -74,11 +70,12 @@ def _writing(add):
         ("database_url", {"install": "columns"}),
         ("database_url", {"ordering": "wal"}),
         ("mariadb_url", {}),
+        ("mariadb_url", {"ordering": "binlog"}),
         ("sqlite_url", {}),
     ],
     ids=str,
 )
-def test_init_upgrades_under_writers_and_an_old_relay(
+def test_the_upgrade_loses_and_repeats_no_event_while_a_writer_writes(
     request, released, tmp_path, kafka, app, database, journal
 ):
     url, servers = request.getfixturevalue(database), kafka.bootstrap_servers
@@ -109,58 +106,40 @@ def test_init_upgrades_under_writers_and_an_old_relay(
         ids = (dict(r.headers)["ce_id"].decode() for r in TopicReader(servers, f"{app}.").read())
         return [int(id_.split("/")[1]) for id_ in ids if id_.startswith(entity)]
 
+    def await_writes(written):
+        enough = len(written) + 20
+        wait_until(lambda: len(written) > enough, 60, "writes")
+
     if scheme == "sqlite":
         sql("PRAGMA journal_mode = wal")
     sql(EVENTS)
     add("early", 1)
     subprocess.run([*old, "init"], check=True, **place)
     add("parked", 1, None)
-    with subprocess.Popen([*old, "relay"], **place) as relay:
-        try:
-            add("early", 2)
-            wait_until(lambda: published("early") == [1, 2], 60, "the old relay publishes")
-            with _writing(add) as written:
-                wait_until(lambda: len(written) > 20, 60, "writes before init")
-                bridge.call("init")
-                enough = len(written) + 20
-                wait_until(lambda: len(written) > enough, 60, "writes after init")
-            wait_until(lambda: published("busy") == written, 60, "the old relay goes on")
-        finally:
-            relay.terminate()
+    with ExitStack() as running:
+        relay = running.enter_context(subprocess.Popen([*old, "relay"], **place))
+        running.callback(relay.terminate)
+        add("early", 2)
+        wait_until(lambda: published("early") == [1, 2], 60, "the old relay publishes")
+        with _writing(add) as written:
+            await_writes(written)
+            if request.node.callspec.params["released"] != "1.1.0":  # only that one may run on
+                relay.terminate()
+                relay.wait()
+            await_writes(written)
+            bridge.call("init")
+            await_writes(written)
+            running.enter_context(Relay(bridge))
+        wait_until(lambda: published("busy") == written, 60, "a relay goes on")
+        relay.terminate()
+        relay.wait()
 
-    add("early", 3)
-    add("parked", 2)
-    for table in ("events", "bridge_outbox")[: 1 + (len(journal) == 2)]:
-        sql(f"UPDATE {table} SET payload = '{{}}' WHERE payload IS NULL")
-    with Relay(bridge):
+        add("early", 3)
+        add("parked", 2)
+        for table in ("events", "bridge_outbox")[: 1 + (len(journal) == 2)]:
+            sql(f"UPDATE {table} SET payload = '{{}}' WHERE payload IS NULL")
         wait_until(lambda: published("early") == [1, 2, 3], 60, "the new relay publishes")
         bridge.call("dlq", "replay", "parked")
         wait_until(lambda: published("parked") == [1, 2], 60, "the parked entity is released")
     assert published("busy") == written
     bridge.verify()
-
-
-@pytest.mark.parametrize("database", ["database_url", "mariadb_url"])
-def test_a_changed_outbox_row_trips_no_monitor_of_0_3_0(request, tmp_path, kafka, app, database):
-    stage = OutboxStage(tmp_path, request.getfixturevalue(database), kafka.bootstrap_servers, app)
-    stage.create_outbox()
-    stage.configure(ordering="auto")
-    (folder := tmp_path / "released").mkdir()
-    extract("0.3.0", folder)
-
-    def old(*arguments):
-        command = [sys.executable, "-m", "bridge", "-c", str(stage.bridge.config), *arguments]
-        return subprocess.check_output(command, cwd=folder, env={"PATH": os.environ["PATH"]})
-
-    old("init")
-    stage.bridge.call("init")
-    stage.write("a", 1)
-    stage.drain()
-    stage.sql("UPDATE outbox SET payload = '{}'")
-    [before] = json.loads(old("status", "--json"))["journals"]
-    [after] = json.loads(stage.bridge.call("status", "--json"))["journals"]
-    assert (after["bypassed"], after["problems"]) == (before["bypassed"], [])
-    stage.bridge.call("check", "--connect")
-    with served(stage.bridge, "relay", bypassed_interval_ms=200) as relay:
-        relay.wait_for_metric("bridge_unmatched_rows", 1)
-        relay.wait_for_metric("bridge_bypassed_rows", 0)

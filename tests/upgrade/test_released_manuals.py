@@ -1,4 +1,4 @@
-"""The programs in each release's manual run unchanged on this code."""
+"""The README's commands and the examples in the manual of 1.1.0 run unchanged on this code."""
 
 import os
 import shutil
@@ -15,9 +15,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 _ROOT = Path(__file__).parents[2]
 
 
-def _check_out(release, folder):
-    """Fill a folder with a release's manual, examples and tests, and with this code."""
-    command = ["git", "archive", RELEASES[release], ":!bridge", ":!schemas"]
+def _check_out(folder):
+    """Fill a folder with that release's manual, examples and tests, and with this code."""
+    command = ["git", "archive", RELEASES["1.1.0"], ":!bridge", ":!schemas"]
     archive = subprocess.check_output(command, cwd=_ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
     for name in ("bridge", "schemas"):
@@ -31,10 +31,9 @@ def _run(folder, kafka, *tests):
     subprocess.run(command, cwd=folder, env=inherited | own, check=True)
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_its_writer_and_its_projection(release, kafka, tmp_path):
-    """Today's tests run these, because the fixtures of early releases use private modules."""
-    _check_out(release, tmp_path)
+def test_the_pages_and_examples_run(kafka, tmp_path):
+    """Today's tests run them, because that release's fixtures use internal modules."""
+    _check_out(tmp_path)
     shutil.rmtree(tmp_path / "tests")
     for name in ("tests", "docs/development"):
         shutil.copytree(_ROOT / name, tmp_path / name, dirs_exist_ok=True)
@@ -42,20 +41,11 @@ def test_its_writer_and_its_projection(release, kafka, tmp_path):
     _run(
         tmp_path,
         kafka,
-        "tests/writer/test_guide.py::test_the_example_runs",
-        "tests/projections/test_command.py::test_it_exits_when_caught_up_or_at_a_signal",
-    )
-
-
-@pytest.mark.parametrize("release", [*RELEASES][1:])
-def test_the_pages_and_examples_that_came_later(release, kafka, tmp_path):
-    _check_out(release, tmp_path)
-    _run(
-        tmp_path,
-        kafka,
         *tmp_path.glob("tests/docs/test_*_page.py"),
-        "tests/docs/test_shop_example.py",
+        "tests/docs/test_code_blocks.py::test_the_readme_publishes_the_record_that_it_shows",
         "tests/docs/test_code_blocks.py::test_getting_started_ends_with_the_printed_read_model",
+        "tests/docs/test_poller_pages.py",
+        "tests/docs/test_shop_example.py",
         "tests/writer/test_guide.py",
-        *(["-k", "not maria"] if release == "0.2.0" else []),  # that fixture uses a private class
+        "tests/projections/test_command.py::test_it_exits_when_caught_up_or_at_a_signal",
     )

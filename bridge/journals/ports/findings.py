@@ -9,10 +9,12 @@ from bridge.errors import ErrorCode, SetupError, shortened
 __all__ = [
     "Finding",
     "Inspection",
+    "Outdated",
     "Severity",
     "duplicate_key",
     "error",
     "no_unique_key",
+    "outdated",
     "refuse",
     "warning",
 ]
@@ -36,6 +38,10 @@ class Finding:
     hint: str
     stops_relay: bool = True
     code: ErrorCode = "journal-unfit"
+
+
+class Outdated(Finding):
+    """The installation has an earlier format. It still records each row, but no reader knows it."""
 
 
 @dataclass(frozen=True)
@@ -85,6 +91,15 @@ def error(what: str, hint: str, code: ErrorCode = "journal-unfit") -> Finding:
 def warning(what: str, hint: str) -> Finding:
     """Return a finding about a risk."""
     return Finding("warning", what, hint)
+
+
+def outdated(table: str) -> Outdated:
+    """Return the error for triggers or tables that `bridge init` has to migrate."""
+    return Outdated(
+        "error",
+        f"the installation of {table} has the format of an earlier release",
+        "run `bridge init`, with `--relay-role` if you use one; writers can keep running",
+    )
 
 
 def duplicate_key(table: str, persistence_id: object, sequence_nr: object) -> SetupError:

@@ -17,7 +17,10 @@ from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError
 
-__all__ = ["MARKS_KEY", "REPORT_KEY", "Marks", "OutboxTable", "RowRefusedError"]
+__all__ = ["FILTERS_KEY", "MARKS_KEY", "REPORT_KEY", "Marks", "OutboxTable", "RowRefusedError"]
+
+FILTERS_KEY = "tag_filters {shard}"
+"""The key in `bridge_state` of a shard's `bridge.core.clean_up.FilterHistory`."""
 
 MARKS_KEY = "sent_marks"
 """The key in `bridge_state` of the marks that `bridge init` found."""

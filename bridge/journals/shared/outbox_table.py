@@ -7,7 +7,6 @@ released. The number column is `first_nr` on PostgreSQL, and `sequence_nr` on My
     entry               persistence_id           number column
     row of a backfill   DIGEST                   its sequence number
     receipt             read:DIGEST              minus its sequence number
-    receipt of 0.4.0    read:DIGEST              minus the hour of the read, counted from 1970
     receipt of `verify` read:DIGEST              minus the Unix time in seconds
     bundle of receipts  readsT N DIGEST DIGEST … minus N, the first of consecutive numbers
 
@@ -16,7 +15,7 @@ The prefix keeps a backfill from joining a receipt, and the sign keeps it from c
 A digest is random, so each receipt goes to another page of the index. Beside a week of receipts,
 nearly each one would make the database write a whole page to its log. So the relay appends bundles,
 and the clean-up splits them only when their rows are due. T, the earliest time of those rows in
-seconds since 1970, sorts them for that. A bundle without T, as all of 1.0.0 are, is due at once.
+seconds since 1970, sorts them for that. A bundle without T is due at once.
 """
 
 import json
@@ -27,7 +26,7 @@ from functools import partial
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from bridge.core.clean_up import UNNUMBERED, OldRow
+from bridge.core.clean_up import OldRow
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
@@ -76,9 +75,6 @@ _PAGE_BUNDLES: Final = 500
 _MAX_SECONDS: Final = 10**10 - 1
 """The times of bundles are below this, so that ten digits sort them."""
 
-_MAX_HOUR: Final = 10_000_000
-"""Separates the hours of 0.4.0 from the later numbers, which are times in seconds or more."""
-
 UNMARKED: Final = "^(false|0|)$|^[01][0-9]{3}-"
 """Matches the text of an unset flag or time. Some languages write an early date for none."""
 
@@ -117,6 +113,11 @@ def whole_row(raw: RawRow, make: RowMaker, max_bytes: int) -> JournalRow:
         return row
     reason = "it exceeds relay.max_payload_bytes or relay.max_metadata_bytes"
     return UnreadableRow.of(row, reason, payload_bytes=raw[SIZE], tags_known=bool(row.tags))
+
+
+def _numbers(column: object) -> tuple[int, ...]:
+    """Parse NULL, a number, or several with commas."""
+    return () if column is None else tuple(map(int, str(column).split(",")))
 
 
 class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
@@ -178,7 +179,7 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
         if not self._reads_log:
             return rows
         found = dict(self._receipts([row.key for row in rows]))
-        return [row._replace(numbers=self._numbers(found[row.key])) for row in rows]
+        return [row._replace(numbers=_numbers(found[row.key])) for row in rows]
 
     def prepare_receipts(self, events: Sequence[JournalRow]) -> Callable[[], None]:
         ids = [dict(event.metadata).get(self._id_header, "") for event in events]
@@ -265,13 +266,8 @@ class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
 
     def _old_row(self, location: tuple[Any, ...], row: ListedRow) -> OldRow:
         names = row.digest or "", row.event_id or "", row.persistence_id or ""
-        tags, numbers = self._read_tags(row.tags) or (), self._numbers(row.numbers)
+        tags, numbers = self._read_tags(row.tags) or (), _numbers(row.numbers)
         return OldRow(location, *names, tags, bool(row.is_sent), numbers, bool(row.is_null))
-
-    def _numbers(self, column: object) -> tuple[int, ...]:
-        """Parse NULL, a number, or several with commas."""
-        numbers = () if column is None else map(int, str(column).split(","))
-        return tuple(UNNUMBERED if self._reads_log and n < _MAX_HOUR else n for n in numbers)
 
     def _parameters(self) -> dict[str, object]:
         """Return the parameters of the statements that list rows."""

@@ -12,6 +12,7 @@ from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.shared.factories import SqlTarget
+from bridge.migrations.mysql import migrate
 from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME, WIDE
 from tests.journals.sql_writing import SqlWriting, actor_ts_values, bridge_values
@@ -90,7 +91,8 @@ class MysqlSubject(ForeignSubject):
         return sum(int(rows) for _, rows in self.run("SHOW GLOBAL STATUS LIKE 'Handler_read%%'"))
 
     def installer(self, start: str = "beginning") -> MysqlInstaller:
-        return MysqlInstaller(SqlTarget((APP, NAME), self.url, self.table, start))
+        """Return the installer of `bridge init`."""
+        return MysqlInstaller(SqlTarget((APP, NAME), self.url, self.table, start), migrate)
 
     def database(self, limits: PageLimits = WIDE) -> MysqlDatabase:
         return MysqlDatabase(SqlTarget((APP, NAME), self.url, self.table), ReaderOptions(limits))

@@ -13,6 +13,7 @@ from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.mysql.foreign import DEBEZIUM, PEKKO
 from tests.journals.mysql.subject import ON_MARIADB, MysqlSubject
+from tests.journals.outbox_trigger import assert_outdated
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
 
@@ -121,7 +122,7 @@ def test_a_trigger_without_bridge_s_tables_fails_no_write(foreign: MysqlSubject)
     assert foreign.installer().inspect().errors
 
 
-def test_a_trigger_of_format_2_is_read_and_replaced_without_stopping_the_relay(
+def test_a_trigger_of_format_2_is_refused_until_init(
     foreign: MysqlSubject,
 ) -> None:
     (create,) = (one for one in foreign.installer().plan(None) if one.startswith("CREATE TRIGGER"))
@@ -133,13 +134,11 @@ def test_a_trigger_of_format_2_is_read_and_replaced_without_stopping_the_relay(
     foreign.run("DELETE FROM bridge_state WHERE `key` LIKE 'triggers %%'")
     foreign.run((head + body).replace("%", "%%"))
     foreign.commit(("p", 1))
-    reading = Reading(foreign)
-    assert keys(reading.poll()) == [("p", 1)]
-    assert "has format 2" in str(foreign.installer().inspect().warnings)
+    assert_outdated(foreign)
 
     foreign.installer().install(None)
     foreign.commit(("p", 2))
-    assert keys(reading.poll()) == [("p", 2)]
+    assert keys(Reading(foreign).poll()) == [("p", 1), ("p", 2)]
     assert "trigger" not in str(foreign.installer().inspect().findings)
 
 

@@ -32,6 +32,7 @@ from tests.journals.mysql.test_outbox import OutboxDatabase
 from tests.journals.outbox_trigger import (
     TriggerContract,
     TriggerSubject,
+    assert_outdated,
     frozen_statements,
     reasons,
 )
@@ -244,33 +245,29 @@ def test_an_emptied_outbox_is_noticed_by_the_next_page(subject: LooseDatabase) -
         reading.page()
 
 
-def test_format_1_is_upgraded_under_a_writer_and_a_relay(subject: LooseDatabase) -> None:
+def test_format_1_is_migrated_under_a_writer(subject: LooseDatabase) -> None:
     subject.install_format_1()
-    reading, done, rows = Reading(subject), Event(), list[JournalRow]()
+    done, written = Event(), list[int]()
 
-    def write() -> int:
-        number = 0
+    def write() -> None:
         while not done.is_set():
-            subject.commit(("p", number := number + 1))
-        return number
+            subject.commit(("p", len(written) + 1))
+            written.append(len(written) + 1)
 
-    def has_read(count: int) -> bool:
-        rows.extend(reading.page().rows)
-        return len(rows) >= count
+    def await_writes() -> None:
+        enough = len(written) + 3
+        wait_until(lambda: len(written) >= enough, what="writes")
 
-    with ThreadPoolExecutor(2) as pool:
+    with ThreadPoolExecutor(1) as pool:
         writing = pool.submit(write)
         try:
-            wait_until(lambda: has_read(3), what="events flow")
-            installing = pool.submit(subject.installer().install, None)
-            wait_until(lambda: has_read(3) and installing.done(), 90, "init ends")
-            installing.result()
-            more = len(rows) + 3
-            wait_until(lambda: has_read(more), what="events flow again")
+            await_writes()
+            subject.installer().install(None)
+            await_writes()
         finally:
             done.set()
-        last = writing.result()
-    assert keys(rows + reading.poll()) == [("p", number) for number in range(1, last + 1)]
+        writing.result()
+    assert keys(Reading(subject).poll()) == [("p", number) for number in written]
 
 
 def test_a_null_tag_fails_no_insert(mysql_url: str) -> None:
@@ -302,6 +299,12 @@ class _OutboxTable(MysqlSubject):
         for n in numbers:
             values = (uuid.UUID(int=9 - n).bytes, pid, json.dumps(n))
             self.run("INSERT INTO outbox VALUES (%s, 'order', %s, 'T', %s)", *values)
+
+    def purge_in_format_1(self) -> None:
+        """Purge all copies as a relay of that format did, which kept only their numbers."""
+        numbers = "SELECT persistence_id, sequence_nr, sequence_nr FROM bridge_outbox"
+        self.run(f"INSERT INTO bridge_purged {numbers}")
+        self.run("DELETE FROM bridge_outbox")
 
     def relayed(self, reading: Reading) -> list[tuple[int, int]]:
         """Return the payload and sequence number of new events, and purge their copies."""
@@ -365,12 +368,12 @@ def test_copies_of_format_1_get_keys_and_purged_ones_are_reported(
 ) -> None:
     _install_format_1(outbox_table)
     outbox_table.write(1)
-    reading = Reading(outbox_table)
-    assert outbox_table.relayed(reading) == [(1, 1)]
+    outbox_table.purge_in_format_1()
     outbox_table.write(2)
+    assert_outdated(outbox_table)
     outbox_table.installer().install(None)
     outbox_table.write(2, 3)
-    assert [payload for payload, _ in outbox_table.relayed(reading)] == [2, 3]
+    assert [payload for payload, _ in outbox_table.relayed(Reading(outbox_table))] == [2, 3]
     assert "does not publish them" in str(outbox_table.installer().inspect().warnings)
     outbox_table.run("DELETE FROM outbox WHERE payload = 1")
     outbox_table.installer().install(None)
@@ -380,11 +383,10 @@ def test_copies_of_format_1_get_keys_and_purged_ones_are_reported(
 def test_numbers_continue_after_an_upgrade_of_an_empty_outbox(outbox_table: _OutboxTable) -> None:
     _install_format_1(outbox_table)
     outbox_table.write(1, 2)
-    reading = Reading(outbox_table)
-    outbox_table.relayed(reading)
+    outbox_table.purge_in_format_1()
     outbox_table.installer().install(None)
     outbox_table.write(3)
-    assert outbox_table.relayed(reading) == [(3, 3)]
+    assert outbox_table.relayed(Reading(outbox_table)) == [(3, 3)]
 
 
 def test_a_trigger_of_format_3_is_replaced_by_one_that_notes_repeated_rows(
@@ -403,14 +405,13 @@ def test_a_trigger_of_format_3_is_replaced_by_one_that_notes_repeated_rows(
     outbox_table.run("DELETE FROM bridge_state WHERE `key` LIKE 'triggers %%'")
     outbox_table.run(format_3.replace("%", "%%"))
     outbox_table.write(1)
-    reading = Reading(outbox_table)
-    assert outbox_table.relayed(reading) == [(1, 1)]
-    assert "without a report" in str(installer.inspect().warnings)
-    outbox_table.table = replace(outbox_table.table, delete_after_ms=0)
-    assert "would delete that row" in str(outbox_table.installer().inspect().errors)
+    assert_outdated(outbox_table)
 
     installer.install(None)
-    assert "without a report" not in str(outbox_table.installer().inspect().findings)
+    unchecked = "SELECT value FROM bridge_state WHERE `key` = 'repeats_unchecked'"
+    assert list(outbox_table.run(unchecked)) == [("1",)]
+    reading = Reading(outbox_table)
+    assert outbox_table.relayed(reading) == [(1, 1)]
     outbox_table.write(1, 1, 2)
     with closing(MysqlSource(outbox_table.url, outbox_table.table, None)) as source:
         assert {row.persistence_id for row in source.rows()} == {b"a"}

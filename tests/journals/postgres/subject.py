@@ -14,6 +14,7 @@ from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.wal.journal import open_wal_journal
 from bridge.journals.postgres.wal.setup.installer import WalInstaller
 from bridge.journals.shared.factories import SqlTarget
+from bridge.migrations.postgres import migrate
 from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.sql_writing import ACTOR_TS_TABLE, SqlWriting, actor_ts_values, bridge_values
@@ -51,7 +52,7 @@ class PostgresSubject(ForeignSubject):
     def installer(self) -> Installer:
         if self.table.reader is not None:
             return WalInstaller(SqlTarget((APP, NAME), self.url, self.table))
-        return PostgresInstaller(SqlTarget((APP, NAME), self.url, self.table))
+        return PostgresInstaller(SqlTarget((APP, NAME), self.url, self.table), migrate)
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:

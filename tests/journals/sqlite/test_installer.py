@@ -11,6 +11,7 @@ from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.setup.installer import SqliteInstaller
 from tests.contracts.journal_subject import Reading
 from tests.journals.dumps import schema_dump
+from tests.journals.outbox_trigger import assert_outdated
 from tests.journals.sqlite.subject import SqliteSubject
 
 
@@ -26,13 +27,11 @@ def test_installing_again_changes_nothing(foreign: SqliteSubject) -> None:
     assert foreign.installer().inspect().findings == ()
 
 
-def test_a_trigger_of_format_2_works_with_a_warning_until_init(foreign: SqliteSubject) -> None:
+def test_a_trigger_of_format_2_is_refused_until_init(foreign: SqliteSubject) -> None:
     foreign.installer().install(None)
     foreign.run("DROP TRIGGER bridge_outbox_copy")
-    foreign.run(foreign.table.format_2_trigger)
-    found = foreign.installer().inspect()
-    assert (found.errors, len(found.warnings)) == ((), 1)
-    assert "older than format 4" in found.warnings[0].what
+    foreign.run(foreign.table.trigger.replace("/* format 4 */", "/* format 2 */"))
+    assert_outdated(foreign)
     foreign.installer().install(None)
     assert foreign.installer().inspect().findings == ()
 

@@ -6,7 +6,6 @@ import pytest
 
 from bridge.core.clean_up import (
     NO_TAGS,
-    UNNUMBERED,
     CleanUpReport,
     DeletionProof,
     FilterHistory,
@@ -165,9 +164,6 @@ _UPGRADED = replace(_PROOF, histories=[FilterHistory(_ALL, unknown_until=5)])
         (replace(_after(NO_TAGS, 5), verified={"billing": IdRanges.of([5])}), _row(5), "unproven"),
         (_UPGRADED, _row(5), "unproven"),
         (_UPGRADED, _row(6), None),
-        (_UPGRADED, _row(UNNUMBERED), None),
-        (replace(_UPGRADED, discarded={"a": {4}}), _row(UNNUMBERED), "unproven"),
-        (_after(NO_TAGS, 5), _row(UNNUMBERED), "unproven"),
     ],
 )
 def test_a_row_is_deleted_only_on_proof(proof, row, why):

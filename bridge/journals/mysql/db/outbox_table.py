@@ -22,7 +22,6 @@ from bridge.journals.mysql.db.catalog import (
     INTEGER_TYPES,
     MysqlColumn,
     columns,
-    engine_of,
     key_index,
 )
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
@@ -31,7 +30,7 @@ from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import MysqlStatements, load
-from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
+from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.outbox_table import (
@@ -230,8 +229,6 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
 
     def _highest_copied(self, position: Position) -> int:
         read = position.highest if isinstance(position, GapsPosition) else 0
-        if engine_of(self._connected(), KEYS_TABLE) is None:  # format 1
-            return read
         found = self._connected().rows(load(_FILE, "highest_copied"), {"read": read})
         return int(found[0][0]) if found else 0
 

@@ -10,7 +10,7 @@ from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements, load
-from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, MysqlTable
+from bridge.journals.mysql.db.table import BEFORE_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.outbox_table import RECEIPT_PREFIX
 from bridge.journals.shared.rows.mapper import RowMaker
@@ -33,7 +33,7 @@ def reading_statements(
 ) -> MysqlStatements:
     """Return the statements for the journal as it is now, and for pages within `limits`."""
     inline = max(1024, 4 * limits.max_bytes // limits.max_rows) if limits else INLINE_BYTES
-    keyed = table.has_keys and engine_of(session, KEYS_TABLE) is not None
+    keyed = table.has_keys
     if table.reader is not None and table.is_unnumbered:  # an empty list spares scans of the table
         app, journal = table.reader
         named = {"app": app, "journal": journal, "receipt": RECEIPT_PREFIX}

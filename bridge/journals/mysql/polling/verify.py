@@ -133,14 +133,13 @@ class MysqlSource(SqlSource):
         def text(value: str) -> str:
             return self._sql.get(_FILE, "text", value=value, max_bytes=str(MAX_TEXT_BYTES))
 
-        keyed = self._table.has_keys and engine_of(self._session, KEYS_TABLE) is not None
         digest = self._sql.get(_FILE, "digest", max_bytes=str(max_payload_bytes))
         return {
             "tag_bytes": text("tags"),
             "copied_tag_bytes": text(self._sql.fill("{copied_tags}")),
             "type_bytes": text("event_type"),
             "digest": "NULL" if max_payload_bytes is None else digest,
-            "keys_table": KEYS_TABLE if keyed else self._sql.get(_FILE, "no_keys"),
+            "keys_table": KEYS_TABLE if self._table.has_keys else self._sql.get(_FILE, "no_keys"),
             "native_id": self._id_as_in_journal(),
         }
 

@@ -29,7 +29,14 @@ from bridge.journals.mysql.db.table import (
 )
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import check_keys
-from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
+from bridge.journals.ports.findings import (
+    Finding,
+    Inspection,
+    Outdated,
+    error,
+    no_unique_key,
+    warning,
+)
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.journals.shared.rows.required_columns import check_journal
 
@@ -90,8 +97,10 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
             if engine_of(session, name) is None:
                 yield error(f"table {name} does not exist", _MISSING)
         triggers = Triggers(session, table)
-        yield from check_keys(session, table, triggers)
-        yield from triggers.findings()
+        of_triggers = list(triggers.findings())
+        if not any(isinstance(found, Outdated) for found in of_triggers):
+            yield from check_keys(session, table, triggers)
+        yield from of_triggers
     elif table.reader is None and not wrong_columns(columns(session, table.table), table):
         yield from _check_compaction(session, table)
 

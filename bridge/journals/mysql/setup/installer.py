@@ -20,7 +20,7 @@ from bridge.journals.mysql.setup.inspect import check_primary, inspect, precondi
 from bridge.journals.mysql.setup.lock_retry import execute
 from bridge.journals.mysql.setup.older_rows import count_deleted, list_older_rows
 from bridge.journals.mysql.setup.relay_user import check_privileges, check_temporary_tables, grant
-from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
+from bridge.journals.mysql.setup.trigger_change import Migrate, TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import INSTALLED_TIME, Triggers
 from bridge.journals.mysql.setup.unnumbered_events import count_unlisted, record_keys
 from bridge.journals.ports.findings import (
@@ -43,7 +43,8 @@ _UNLOCK = MysqlStep(load("install", "unlock"))
 
 
 class MysqlInstaller(Installer):
-    def __init__(self, target: SqlTarget[MysqlTable]) -> None:
+    def __init__(self, target: SqlTarget[MysqlTable], migrate: Migrate | None = None) -> None:
+        self._migrate = migrate
         self._relay = target.relay
         self._url = target.url
         self._table = target.table
@@ -53,7 +54,7 @@ class MysqlInstaller(Installer):
         with self._connection() as (session, ddl):
             self._precheck(session, ddl, relay_role)
             change = TriggerChange(session, self._table, ddl)
-            steps = change.steps(self._start)
+            steps = change.steps(self._start, self._migrate)
             locked = [ddl.lock(), *steps, _UNLOCK] if change.needs_lock else steps
             before = [*change.preparation(), *ddl.tables(), *ddl.grants(relay_role)]
             return [step.sql for step in (*before, *locked, *change.probe_steps(relay_role))]
@@ -140,7 +141,8 @@ class MysqlInstaller(Installer):
 
     def _change(self, session: MysqlSession, ddl: Ddl, relay_role: str | None) -> None:
         change = TriggerChange(session, self._table, ddl)
-        steps = change.steps(self._start)  # raises for unfixable problems before any change
+        # It raises for unfixable problems before any change.
+        steps = change.steps(self._start, self._migrate)
         if change.cause is not None:
             hint = "run `bridge cursors reanchor` if a relay asks"
             if self._table.is_unnumbered and not change.leaves_rows:
@@ -158,7 +160,8 @@ class MysqlInstaller(Installer):
         if change.needs_lock:
             self._execute(session, [ddl.lock()])
             # Rows may have been written since the first check.
-            steps = [*TriggerChange(session, self._table, ddl, change).steps(self._start), _UNLOCK]
+            locked = TriggerChange(session, self._table, ddl, change)
+            steps = [*locked.steps(self._start, self._migrate), _UNLOCK]
         self._execute(session, [*steps, *change.probe_steps(relay_role)])
 
     def _check_temporary_tables(self, session: MysqlSession) -> Iterator[Finding]:

@@ -1,5 +1,6 @@
 """Plan the steps from the installed triggers to those that a journal needs."""
 
+from collections.abc import Callable, Sequence
 from typing import Self
 
 from bridge.drivers.session_settings import LENIENT_MODE
@@ -16,7 +17,10 @@ from bridge.journals.mysql.setup.unnumbered_events import KEYED, CopyOptions, al
 from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.shared.trigger.interruptions import interrupted_state
 
-__all__ = ["TriggerChange", "require_own_triggers"]
+__all__ = ["Migrate", "TriggerChange", "require_own_triggers"]
+
+Migrate = Callable[[MysqlTable, Triggers], Sequence[str]]
+"""Returns `CopyOptions.migration` for the installed triggers."""
 
 
 def require_own_triggers(triggers: Triggers, table: MysqlTable) -> None:
@@ -81,7 +85,7 @@ class TriggerChange:
         ]
         return [*self._invalidate_cursors(), *misplaced]
 
-    def steps(self, start: str) -> list[MysqlStep]:
+    def steps(self, start: str, migrate: Migrate | None) -> list[MysqlStep]:
         """Return the steps that replace the triggers of a journal with this ``start``.
 
         Raises:
@@ -93,7 +97,8 @@ class TriggerChange:
         steps = [MysqlStep(LENIENT_MODE), *self._invalidate_cursors()]
         if table.is_unnumbered:
             sql = self._ddl.statements
-            options = CopyOptions(start, self.cause is not None, self._is_locked)
+            migration = migrate(table, triggers) if migrate else ()
+            options = CopyOptions(start, self.cause is not None, self._is_locked, migration)
             steps += map(MysqlStep, copying(self._session, table, sql, triggers, options))
         if locked:
             steps += [

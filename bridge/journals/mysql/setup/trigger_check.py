@@ -1,7 +1,6 @@
 """Compare the installed triggers with those that a journal needs."""
 
 import json
-import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
@@ -12,23 +11,18 @@ from bridge.journals.mysql.db.state import read_state, timeline, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.trigger_definitions import (
-    FORMAT_3_HANDLER,
-    FORMAT_LABEL,
-    REPEATED,
+    LABEL_PREFIX,
     UNCOPIED,
     definitions,
+    has_current_format,
 )
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, error, outdated
 from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER
-from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 
 __all__ = ["INSTALLED_TIME", "Triggers", "has_uncopied"]
 
 INSTALLED_TIME = "installed_time"
 """State key: the time of the table's newest row when it first got triggers."""
-
-_UPGRADE = "run `bridge init`; writers and relays can keep running"
-_NEW_COLUMN = re.compile(r"NEW\.`((?:[^`]|``)+)`")
 
 
 class Installed(NamedTuple):
@@ -71,24 +65,7 @@ class Triggers:
     @property
     def are_current(self) -> bool:
         """Whether `init` would create the same triggers."""
-        return not self.hide_repeats and all(
-            name in self.installed
-            and self.installed[name].body.startswith(needed.label)
-            and FORMAT_3_HANDLER in self.installed[name].body
-            for name, needed in self.needed.items()
-        )
-
-    @property
-    def hide_repeats(self) -> bool:
-        """Whether they drop a row that repeats an event without a trace, as before format 4."""
-        return self._table.has_keys and not any(
-            REPEATED in trigger.body for trigger in self.installed.values()
-        )
-
-    @property
-    def have_format_2(self) -> bool:
-        """Whether any of them has format 2 or a later one."""
-        return any(trigger.body.startswith(FORMAT_LABEL) for trigger in self.installed.values())
+        return self.installed.keys() >= self.needed.keys() and not any(self._differences())
 
     def interruption(self) -> str | None:
         """Return why rows may have been written without a copy; None if nothing shows that."""
@@ -123,30 +100,7 @@ class Triggers:
                 cause += ", or the user lacks the TRIGGER privilege on its table"
             yield error(cause, RESTORE_TRIGGER)
             return
-        for name, needed in self.needed.items():
-            body = self.installed[name].body
-            if body.startswith(needed.label):
-                if FORMAT_3_HANDLER not in body:
-                    yield warning(
-                        f"trigger {name} has format 2, in which a copy of it without bridge's "
-                        "tables fails the application's INSERT",
-                        _UPGRADE,
-                    )
-            elif body.startswith(FORMAT_LABEL) or not _read(body) <= _read(needed.statement):
-                yield error(
-                    f"trigger {name} does not match the configuration or the columns of "
-                    f"{self.installed[name].table}",
-                    "run `bridge init`, which replaces it",
-                )
-            else:
-                yield warning(
-                    f"trigger {name} has format 1, in which some values fail the application's "
-                    "INSERT",
-                    _UPGRADE,
-                )
-        if self.needed and self.hide_repeats:
-            cleans_up = self._table.delete_after_ms is not None
-            yield hides_repeats(self._table.table, cleans_up=cleans_up)
+        yield from self._differences()
 
     def record(self) -> None:
         """Store the triggers' creation times, unless they are stored already."""
@@ -156,12 +110,21 @@ class Triggers:
             )
             write_state(self._session, ("", self._table.table), {self._key: created}, once=True)
 
+    def _differences(self) -> Iterator[Finding]:
+        """Compare the triggers, all of which must be installed, with the needed ones."""
+        for name, needed in self.needed.items():
+            found = self.installed[name]
+            if found.body.startswith(LABEL_PREFIX) and not found.body.startswith(needed.label):
+                yield error(
+                    f"trigger {name} does not match the configuration or the columns of "
+                    f"{found.table}",
+                    "run `bridge init`, which replaces it",
+                )
+            elif not has_current_format(self._table, name, found.body):
+                yield outdated(self._table.table)
+                return
+
 
 def has_uncopied(session: MysqlSession) -> bool:
     """Return whether a trigger has failed to read a row since the last `bridge init`."""
     return bool(session.value(load("trigger", "has_uncopied"), {"uncopied": UNCOPIED}))
-
-
-def _read(body: str) -> set[str]:
-    """Return the columns that a trigger reads."""
-    return set(_NEW_COLUMN.findall(body.replace("%%", "%")))

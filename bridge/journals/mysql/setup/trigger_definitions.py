@@ -12,22 +12,17 @@ from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTab
 from bridge.journals.shared.rows.mapper import PROBLEM_PREFIX
 from bridge.layouts import Layout
 
-__all__ = ["FORMAT_3_HANDLER", "FORMAT_LABEL", "REPEATED", "UNCOPIED", "definitions"]
+__all__ = ["LABEL_PREFIX", "REPEATED", "UNCOPIED", "definitions", "has_current_format"]
 
-FORMAT_LABEL = "bridge2_"
-"""Starts the body of a trigger of format 2 or a later one."""
+LABEL_PREFIX = "bridge2_"
+"""Starts a trigger's body. A digest of the parts that depend on the journal follows."""
 
-FORMAT_3_HANDLER = "DECLARE EXIT HANDLER FOR 1146"
-"""Only a trigger of format 3 or a later one has it."""
+_OUTER_HANDLER = "DECLARE EXIT HANDLER FOR 1146"
 
 REPEATED = f"{STAND_IN_PREFIX}repeated"
-"""`persistence_id` of the outbox rows that stand for rows with the identity of an earlier event.
-
-Only a trigger of format 4 has it.
-"""
+"""`persistence_id` of the outbox rows that stand for rows with the identity of an earlier event."""
 
 _REPEAT_REASON = f"{PROBLEM_PREFIX}a row has the event id, key and payload of an earlier event"
-"""A relay of an earlier format parks such an outbox row with this reason."""
 
 UNCOPIED = f"{STAND_IN_PREFIX}uncopied"
 """`persistence_id` of the outbox rows that stand for rows which a trigger could not read."""
@@ -58,14 +53,21 @@ def definitions(
         tag = fragment("text", column=f"NEW.{quoted(tags.column)}")
         event = tagged_event("NEW", tags.keys)
         bodies[TAG_TRIGGER] = _body(_sql("copy_tag", tag=tag, event=event), event, tag)
-    format_2 = _insert_body(layout, columns, collation, notes_repeats=False)
-    labelled = bodies | {INSERT_TRIGGER: format_2}
+    # Installed triggers have these labels, so the text that is hashed is a stored format.
+    without_note = _insert_body(layout, columns, collation, notes_repeats=False)
+    labelled = bodies | {INSERT_TRIGGER: without_note}
     found = {}
     for name, on_table in table.triggers.items():
-        label = FORMAT_LABEL + hashlib.sha256(labelled[name].encode()).hexdigest()[:8]
+        label = LABEL_PREFIX + hashlib.sha256(labelled[name].encode()).hexdigest()[:8]
         names = {"trigger": name, "table": quoted(on_table), "label": label}
         found[name] = Definition(label, _sql("create", body=bodies[name], **names))
     return found
+
+
+def has_current_format(table: MysqlTable, name: str, body: str) -> bool:
+    """Return whether an installed trigger has the parts that its label's digest leaves out."""
+    notes_repeats = table.has_keys and name == INSERT_TRIGGER
+    return _OUTER_HANDLER in body and (REPEATED in body or not notes_repeats)
 
 
 def _insert_body(

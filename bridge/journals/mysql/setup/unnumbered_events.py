@@ -9,7 +9,7 @@ from typing import NamedTuple
 from bridge.core.model.losses import LossCause
 from bridge.errors import SetupError, shortened
 from bridge.journals.mysql.db.catalog import columns, engine_of
-from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
+from bridge.journals.mysql.db.column_sql import RowExpressions, literal
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
@@ -29,6 +29,7 @@ __all__ = [
     "check_keys",
     "copying",
     "count_unlisted",
+    "note_unchecked",
     "record_keys",
     "warn_of_lost_rows",
 ]
@@ -49,11 +50,14 @@ class CopyOptions(NamedTuple):
         start: the journal's ``start``.
         missed: rows may have been written without the trigger.
         is_locked: writers are waiting, so checks that scan a large table are not repeated.
+        migration: statements that complete an installation of an earlier format. They run once
+            `@bridge_last` is the last number that its trigger has given.
     """
 
     start: str
     missed: bool
     is_locked: bool
+    migration: Sequence[str]
 
 
 def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> Iterator[Finding]:
@@ -67,14 +71,14 @@ def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> 
             "again is a new event",
             "name their id column as `columns.event_id`, and run `bridge init`",
         )
-    elif triggers.have_format_2 and engine_of(session, KEYS_TABLE) is None:
+    elif engine_of(session, KEYS_TABLE) is None:
         yield error(
             f"table {KEYS_TABLE} does not exist, or the user may not read it",
             "run `bridge init` with --relay-role",
         )
     elif UNLISTED in triggers.state:
         yield error(f"`bridge init` has not listed all rows of {table.table}", "run `bridge init`")
-    elif triggers.have_format_2 and not all_have_keys(session, table, triggers.state):
+    elif not all_have_keys(session, table, triggers.state):
         yield warning(
             f"{table.table} has rows that {KEYS_TABLE} does not list, since they are older than "
             f"it: {loss}",
@@ -144,12 +148,10 @@ def copying(
     known = load("install", "last_known") if table.has_keys else "0"
     found.append(sql.get("install", "last_number", known=known))
     if table.has_keys:
-        if not is_new and not triggers.have_format_2:
-            found += _keys_of_copies(table, sql)
+        found += () if is_new else options.migration
         found.append(load("install", "keep_last_number"))
-        if not is_new and (options.missed or triggers.hide_repeats):
-            place = {"table": literal(table.table), "key": literal(UNCHECKED_KEY)}
-            found.append(load("install", "note_unchecked").format(**place))
+        if not is_new and options.missed:
+            found.append(note_unchecked(table))
     repairs = not is_new and options.missed and all_have_keys(session, table, triggers.state)
     if repairs or (is_new and options.start != "now"):
         wanted = "TRUE" if is_new else load("install", "is_unknown")
@@ -160,6 +162,12 @@ def copying(
     if is_new:
         found.append(load("install", "record_copied").format(table=literal(table.table)))
     return found
+
+
+def note_unchecked(table: MysqlTable) -> str:
+    """Return the statement which records that repeats up to `@bridge_last` have left no trace."""
+    place = {"table": literal(table.table), "key": literal(UNCHECKED_KEY)}
+    return load("install", "note_unchecked").format(**place)
 
 
 def _only_lists(
@@ -188,16 +196,6 @@ def _only_lists(
 
 def _count(session: MysqlSession, sql: MysqlStatements, wanted: str, limit: int) -> int:
     return int(session.value(sql.get("install", "count_waiting", wanted=wanted), {"limit": limit}))
-
-
-def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
-    layout = table.layout
-    if layout.identity not in layout.headers:
-        return []
-    path = literal(f"$.{json.dumps(layout.identity, ensure_ascii=False)}")
-    event_id = f"NULLIF(JSON_UNQUOTE(JSON_EXTRACT(metadata, {path})), 'null')"
-    key = fragment("event_key", event_id=event_id, id="persistence_id", digest="SHA2(payload, 256)")
-    return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_UNNUMBERED))]
 
 
 def _identity(key: str) -> str:

@@ -25,12 +25,6 @@ SET @bridge_last = GREATEST(0, {known}, COALESCE(
 -- name: last_known
 (SELECT COALESCE(MAX(number), 0) FROM bridge_keys)
 
--- name: add_keys_of_copies
--- Copies of format 1 have the event's id among their headers.
-INSERT IGNORE INTO bridge_keys (number, event_key)
-SELECT ordering, {event_key} FROM bridge_outbox
-WHERE ordering > 0 AND LEFT(metadata, 1) = '{{' ORDER BY ordering DESC LIMIT {limit}
-
 -- name: keep_last_number
 INSERT IGNORE INTO bridge_keys (number) SELECT @bridge_last FROM DUAL WHERE @bridge_last > 0
 

@@ -2,9 +2,8 @@
 -- strict sql_mode, and their warnings do not reach the application.
 
 -- name: create
--- The label holds the format and a digest of the body, which the catalog does not return verbatim.
--- The outer block is format 3. It is not in the digest, so relays of format 2 accept the trigger.
--- The same holds for `note_repeat`, which is format 4.
+-- The label holds a digest of the body, which the catalog does not return verbatim. The outer block and
+-- `note_repeat` are not in the digest.
 -- Without `bridge_state`, this is a copy of the trigger or bridge's tables were all dropped, which relays
 -- notice. With it, a missing table may return, and an ignored row would be lost unnoticed.
 CREATE TRIGGER {trigger} AFTER INSERT ON {table} FOR EACH ROW {label}: BEGIN
@@ -49,7 +48,7 @@ VALUES (-(UUID_SHORT() & 9223372036854775807), {uncopied}, UUID_SHORT() & 922337
 
 -- name: copy_numbered
 -- A row deleted and inserted again stays one event. Another event with the same key gets a stand-in id.
--- Such copies have no time, so that relays of format 1 stop at them.
+-- Such a copy has no time: it is parked, not published.
 IF {is_event} THEN
     IF {has_usable_key} THEN BEGIN
       DECLARE EXIT HANDLER FOR 1062

@@ -69,9 +69,8 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
             _fill("backfill_source", source=source, before=before, app=app, journal=journal)
         )
     if table.layout.sequence_nr is None:
-        keys = _optional(_fill("purged_keys", purged=_purged(table)), "purged_key")
         source = stored_source(table).as_string(None)
-        return sql.SQL(_fill("numbered_source", source=source, keys=keys))
+        return sql.SQL(_fill("numbered_source", source=source, purged=_purged(table)))
     further = {column: column for column in more}
     if table.install == "columns":
         further |= {table.txid_column: table.txid_column}
@@ -137,16 +136,13 @@ def read_source(table: JournalTable) -> sql.Composable:
         binary_payload="binary_payload" if layout.binary_payload else _NO_BYTES,
         wanted=_fill("first_copy", purged=_purged(table)) if layout.identity else "true",
     )
-    if layout.identity or layout.binary_payload:  # format 1 lacks these columns
-        source = _optional(source, "event_key", "purged_key", "binary_payload")
     return sql.SQL(source)
 
 
 def known_keys(table: JournalTable) -> sql.Composable:
-    """Return the `event_key` of all copies, purged or not; none in format 1."""
+    """Return the `event_key` of all copies, purged or not."""
     outbox = _quoted(table.read_schema, table.read_table)
-    keys = _fill("known_keys", outbox=outbox, purged=_purged(table))
-    return sql.SQL(_optional(keys, "event_key", "purged_key"))
+    return sql.SQL(_fill("known_keys", outbox=outbox, purged=_purged(table)))
 
 
 def logged_source(table: JournalTable, raw: str) -> sql.Composable:
@@ -277,7 +273,7 @@ def _source(
     columns |= {name: f"raw.{_quoted(column)}" for name, column in more.items()}
     selected = ", ".join(f"{text} AS {_quoted(name)}" for name, text in columns.items())
     source = _fill("source", columns=selected, raw=raw, wanted=is_event(layout, "raw") + also)
-    return _optional(source, binary) if binary else source
+    return _fill("optional", source=source, column=_quoted(binary)) if binary else source
 
 
 def _relation(table: JournalTable) -> str:
@@ -305,11 +301,6 @@ def _relation(table: JournalTable) -> str:
 
 def _union(selects: Iterable[str]) -> str:
     return f"({' UNION ALL '.join(selects)})"
-
-
-def _optional(source: str, *columns: str) -> str:
-    nulls = ", ".join(f"{_NO_BYTES} AS {_quoted(name)}" for name in columns)
-    return _fill("optional", source=source, nulls=nulls)
 
 
 def _stand_in(unique: str) -> str:

@@ -59,7 +59,7 @@ class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey])
                 **dict(zip(("pids", "firsts", "lasts"), map(list, waiting), strict=True)),
                 "limit": PURGE_ROWS,
             }
-            row = conn.execute(self._purge_statement(conn), params).fetchone()
+            row = conn.execute(self._purge_statement(), params).fetchone()
             txid, ordering, rows, keys = row or (*scan.last, 0, None)
             self._keep_keys(conn, [RowKey(*key) for key in keys or ()])
         scan.after = (txid, ordering)
@@ -80,8 +80,8 @@ class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey])
         """
         return min(scan.after, (scan.released.xmin, 0))
 
-    def _purge_statement(self, conn: Connection[TupleRow]) -> str:
-        if self._records_keys(conn):
+    def _purge_statement(self) -> str:
+        if self._table.layout.identity is not None:
             key, note = "event_key", self._sql("note_keys")
         else:
             runs = sql.SQL(self._sql("runs", events=sql.Identifier("gone")))
@@ -90,13 +90,6 @@ class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey])
         return self._sql(
             "purge", event_key=sql.SQL(key), note=sql.SQL(note), published_id=published_id
         )
-
-    def _records_keys(self, conn: Connection[TupleRow]) -> bool:
-        """Checked for each purge, because `bridge init` may upgrade the tables at any time."""
-        if self._table.layout.identity is None:
-            return False
-        purged = sql.Identifier(self._table.home, PURGED_TABLE).as_string(None)
-        return conn.execute(self._sql("has_keys"), {"purged": purged}).fetchone() == (True,)
 
     def _sql(self, name: str, **more: sql.Composable) -> str:
         schema = self._table.home

@@ -180,9 +180,7 @@ class PostgresSource(SqlSource):
             "outbox": sql.Identifier(table.read_schema, table.read_table),
             "purged": self._purged,
         }
-        names = {key: sql.Literal(name.as_string(None)) for key, name in ours.items()}
-        [(has_keys,)] = self._stream(compose(_FILE, "has_keys", **names))  # format 1 has none
-        number = self._part("number_by_key", **ours) if has_keys else sql.SQL("NULL::bigint")
+        number = self._part("number_by_key", **ours)
         parts["above_floor"] = sql.SQL(Names(table).fill("repair", "above_floor"))
         return self._part("unnumbered_rows", **parts, number=number, keys=known_keys(table))
 

@@ -42,8 +42,8 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
 def rows_without_number(conn: Connection, table: JournalTable) -> int:
     """Count the rows that a new reader of a journal without sequence numbers cannot publish.
 
-    Their copies were purged, and `bridge_purged` lacks their keys: the layout has none, format 1
-    kept none, or the row has changed since.
+    Their copies were purged, and `bridge_purged` lacks their keys: the layout has none, their
+    trigger kept none, or the row has changed since.
     """
     parts = {"stored": stored_source(table), "keys": known_keys(table)}
     [(count,)] = Names(table).query(conn, "rows_without_number", **parts)

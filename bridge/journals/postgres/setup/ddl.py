@@ -5,7 +5,8 @@ can be retried as a whole. The others are single statements that cannot run in a
 INDEX CONCURRENTLY).
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from psycopg import sql
 
@@ -32,7 +33,6 @@ from bridge.journals.postgres.setup.repair import (
     begin_repair,
     copy_waiting,
     finish_waiting,
-    note_older_trigger,
     repairs,
 )
 from bridge.journals.postgres.setup.triggers import (
@@ -43,7 +43,7 @@ from bridge.journals.postgres.setup.triggers import (
 )
 from bridge.layouts import Layout
 
-__all__ = ["installation", "removal"]
+__all__ = ["Migrate", "MigrationSteps", "installation", "removal"]
 
 _DEFAULT_TRAITS = TableTraits()
 _PARSERS = ("create_json_member", "create_text_time")
@@ -56,12 +56,28 @@ _TRIGGER_TYPES = {
 """pg_trigger.tgtype of statement triggers. That of a row trigger is one higher."""
 
 
+class MigrationSteps(NamedTuple):
+    """Statements that complete an installation of an earlier format.
+
+    Attributes:
+        locked: run with the new trigger's creation, while writers wait and the old record stands.
+        afterwards: run while writers write, and before any repair.
+    """
+
+    locked: Sequence[str] = ()
+    afterwards: Sequence[str] = ()
+
+
+Migrate = Callable[[Names], MigrationSteps]
+
+
 def installation(
     table: JournalTable,
     relay_role: str | None,
     members: Sequence[Relation],
     traits: TableTraits = _DEFAULT_TRAITS,
     damage: Damage = Damage.NONE,
+    migrate: Migrate | None = None,
 ) -> list[InstallStep]:
     """Return the steps that `install` executes, in order.
 
@@ -69,6 +85,7 @@ def installation(
         relay_role: is granted the relay's privileges, if it is not the installing role.
         members: the partition tree (`catalog.members`); empty for a plain table.
         damage: the worst defect of an existing installation.
+        migrate: returns the further statements for an existing installation.
     """
     names, layout = Names(table), table.layout
     partitioned = any(not member.leaf for member in members)
@@ -80,6 +97,8 @@ def installation(
         body = _columns(names, layout, members)
     else:
         body = [] if table.untouched else [names.install("record")]
+    migration = migrate(names) if migrate else MigrationSteps()
+    body += migration.locked
     if table.install and not damage:
         accept = sql.SQL(names.fill("repair", "accept_bypassed"))
         body.append(names.fill("repair", "after_upgrade", accept=accept))
@@ -89,6 +108,7 @@ def installation(
     indexes = _index_steps(names, members) if table.install == "columns" else []
     last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
     last += finish_waiting(names, traits.waiting)
+    last += migration.afterwards
     last += repairs(names, traits, damage, partitioned=partitioned)
     schema = [names.install("create_schema")] if table.own_schema else []
     parsers = map(names.install, _PARSERS if layout.parses_text else ())
@@ -170,7 +190,6 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: b
         outbox_function(names, function, layout, traits, sees_moves=sees_moves),
         # Rows of a tag table are written after the event, and exist only at commit time.
         *_trigger(names, trigger, event, deferred=layout.tag_table is not None),
-        *note_older_trigger(names),
         *([] if layout.sequence_nr else copy_waiting(names, traits.waiting)),
         names.install("record"),
         names.install("record_snapshot"),

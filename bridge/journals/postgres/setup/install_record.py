@@ -1,7 +1,6 @@
 """Record what `bridge init` installed, and compare it with the database and the configuration."""
 
 import json
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum
@@ -9,7 +8,7 @@ from typing import Any
 
 from psycopg import sql
 
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, error, outdated, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
 from bridge.journals.postgres.setup.install_step import Names
@@ -18,17 +17,13 @@ from bridge.journals.postgres.setup.trigger_check import (
     check_sees_rows_first,
     installed_level,
 )
-from bridge.journals.shared.trigger.repeated_rows import hides_repeats
-from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+from bridge.layouts import FixedTags, TagColumn, TagTable
 from bridge.layouts.zones import offset_lists
 
 __all__ = ["FORMAT", "Damage", "drift", "record_statement"]
 
 FORMAT = 4
-"""Version of the triggers and tables that `bridge init` creates. Format 1 has no record."""
-
-_READABLE_FROM = 2
-"""The record's `version`: relays of an older format refuse the installation."""
+"""Version of the triggers and tables that `bridge init` creates."""
 
 _REPLACE = "run `bridge init`, which replaces the trigger while writers keep writing"
 _NEEDED = {"outbox": "outbox", "sequence": "sequence", "added": "column with the order"}
@@ -60,8 +55,7 @@ class Drift:
 def record_statement(table: JournalTable) -> str:
     """Return the statement that records the installation as it is at that moment."""
     mapping = sql.Literal(json.dumps(_mapping(table)))
-    versions = {"version": sql.Literal(_READABLE_FROM), "format": sql.Literal(FORMAT)}
-    return _statement(table, "write", mapping=mapping, **versions)
+    return _statement(table, "write", mapping=mapping, format=sql.Literal(FORMAT))
 
 
 def drift(conn: Connection, table: JournalTable) -> list[Drift]:
@@ -72,18 +66,18 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
     if not state or "install" not in state:
         return []
     if "format" not in state:
-        return [*_interrupted(table, state), *_format_1(conn, table), *_hides_repeats(table)]
+        return [_outdated(table), *_interrupted(table, state)]
     record = json.loads(state["format"])
     if record["version"] > FORMAT:
         what = f"{table.display_name} was installed in format {record['version']} by a newer bridge"
         return [Drift(Damage.STALE, error(what, "upgrade this bridge"))]
+    is_outdated = table.install is not None and record.get("format") != FORMAT
     return [
+        *([_outdated(table)] if is_outdated else []),
         *_replaced(table, record["objects"], now),
         *_stale(table, record, now),
         *(_level(conn, table) if table.install == "outbox" else ()),
         *_interrupted(table, state),
-        *([] if "format" in record or not table.install else [_format_2(table)]),
-        *(_hides_repeats(table) if record.get("format", 2) < 4 else ()),
     ]
 
 
@@ -124,7 +118,8 @@ def _has_touched_trigger(recorded: dict[str, str], now: dict[str, Any]) -> bool:
 
 def _stale(table: JournalTable, record: dict[str, Any], now: dict[str, Any]) -> Iterator[Drift]:
     if keys := _differing(json.loads(record["mapping"]), _mapping(table)):
-        yield _other_configuration(table, keys)
+        what = f"the trigger on {table.display_name} was created for other `columns`: {keys}"
+        yield Drift(Damage.STALE, error(what, _REPLACE))
     elif columns := _differing(record["objects"]["types"] or {}, now["types"] or {}):
         what = f"column {columns} of {table.display_name} was added, dropped or retyped"
         yield Drift(Damage.STALE, error(what, _REPLACE))
@@ -145,55 +140,8 @@ def _differing(first: dict[str, object], other: dict[str, object]) -> str:
     return ", ".join(key for key in {**first, **other} if first.get(key) != other.get(key))
 
 
-def _other_configuration(table: JournalTable, keys: str) -> Drift:
-    what = f"the trigger on {table.display_name} was created for other `columns`: {keys}"
-    return Drift(Damage.STALE, error(what, _REPLACE))
-
-
-def _hides_repeats(table: JournalTable) -> Iterator[Drift]:
-    if table.install == "outbox" and table.layout.identity:
-        cleans_up = table.delete_after_ms is not None
-        yield Drift(Damage.NONE, hides_repeats(table.display_name, cleans_up=cleans_up))
-
-
-def _format_2(table: JournalTable) -> Drift:
-    risk = "its trigger fails inserts once bridge's objects are dropped"
-    if table.install == "outbox":
-        risk += ", and a copy of it on another table publishes that table's events"
-    what = f"{table.display_name} was installed in format 2: {risk}"
-    return Drift(Damage.NONE, warning(what, _UPGRADE))
-
-
-def _format_1(conn: Connection, table: JournalTable) -> Iterator[Drift]:
-    risk = "a swapped table goes unnoticed while no relay runs"
-    if table.install == "outbox":
-        risk = "its trigger fails inserts with unusual values and leaves out binary Marten events"
-    what = f"{table.display_name} was installed in format 1: {risk}"
-    yield Drift(Damage.NONE, warning(what, _UPGRADE))
-    if table.install == "outbox":
-        found = conn.execute(_statement(table, "function_source").encode()).fetchone()
-        if found and (keys := _format_1_mismatch(table.layout, found[0])):
-            yield _other_configuration(table, keys)
-
-
-def _format_1_mismatch(layout: Layout, source: str) -> str:
-    """Compare by the names and tags in the function's source, which is all that format 1 keeps."""
-    read = {name.replace('""', '"') for name in re.findall(r'NEW\."((?:[^"]|"")+)"', source)}
-    unread = {layout.id, layout.identity} - set(layout.headers)
-    if differing := (read ^ set(layout.names)) - unread:
-        return ", ".join(sorted(differing))
-    match layout.tags:
-        case FixedTags(tags):
-            expected = f"to_jsonb({sql.Literal(list(tags)).as_string(None)}::text[])"
-        case TagTable(table):
-            expected = f"{sql.Identifier(table).as_string(None)} AS tag"
-        case TagColumn(_, _, str() as path):
-            expected = sql.Literal(path).as_string(None)
-        case TagColumn(column, kind):
-            ending = {"value": ")::text", "json": "::jsonb::text", "commas": "::text"}
-            after = f'{ending[kind]} AS "tags"' if kind in ending else "::text, '-', 1)"
-            expected = f"NEW.{sql.Identifier(column).as_string(None)}{after}"
-    return "" if expected in source else "tags"
+def _outdated(table: JournalTable) -> Drift:
+    return Drift(Damage.NONE, outdated(table.display_name))
 
 
 def _mapping(table: JournalTable) -> dict[str, Any]:
@@ -225,7 +173,7 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
         "deleted": list(layout.skip or ()),
         "id": layout.id,
         "event_id": layout.identity,
-        "optional_key": layout.optional_key or None,  # earlier records lack it
+        "optional_key": layout.optional_key or None,  # equals a record without the key
         "key_format": "bytes" if layout.binary_key else None,
         "records": list(layout.placed) or None,
     }

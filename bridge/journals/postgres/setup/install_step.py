@@ -26,7 +26,11 @@ class InstallStep:
 
 
 class Names:
-    """The quoted names of one installation; `install` and `remove` fill statements with them."""
+    """The quoted names of one installation; `install` and `remove` fill statements with them.
+
+    Attributes:
+        values: by placeholder.
+    """
 
     def __init__(self, table: JournalTable) -> None:
         self.table = table
@@ -36,7 +40,7 @@ class Names:
         txid = sql.Identifier(table.txid_column)
         read_table = sql.Identifier(table.read_schema, table.read_table)
         purged = sql.Identifier(table.home, PURGED_TABLE)
-        self._values: dict[str, sql.Composable] = {
+        self.values: dict[str, sql.Composable] = {
             "home": sql.Identifier(table.home),
             "home_name": _text(sql.Identifier(table.home)),
             "created": sql.Literal(_CREATED),
@@ -59,7 +63,7 @@ class Names:
 
     def fill(self, file: str, name: str, **more: sql.Composable) -> str:
         """Return a statement of any file with these names filled in."""
-        return compose(file, name, **{**self._values, **more})
+        return compose(file, name, **{**self.values, **more})
 
     def query(self, conn: Connection, name: str, **more: sql.Composable) -> Cursor[Any]:
         """Execute a statement of `state.sql`."""

@@ -29,7 +29,8 @@ _INDEX_BUILD_TIMEOUT_S = 24 * 3600
 
 
 class PostgresInstaller(Installer):
-    def __init__(self, target: SqlTarget[JournalTable]) -> None:
+    def __init__(self, target: SqlTarget[JournalTable], migrate: ddl.Migrate | None = None) -> None:
+        self._migrate = migrate
         self._relay = target.relay
         self._url = target.url
         self._table = target.table
@@ -38,11 +39,15 @@ class PostgresInstaller(Installer):
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._connection() as conn:
-            return install.plan_for(conn, self._table, relay_role, self._start, self._standbys)
+            return install.plan_for(
+                conn, self._table, relay_role, self._start, self._standbys, migrate=self._migrate
+            )
 
     def install(self, relay_role: str | None) -> None:
         with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
-            install.install(conn, self._table, relay_role, self._start, self._standbys)
+            install.install(
+                conn, self._table, relay_role, self._start, self._standbys, migrate=self._migrate
+            )
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._connection() as conn:

@@ -69,12 +69,13 @@ def plan_for(
     relay_role: str | None = None,
     start: str = "beginning",
     standbys: StandbyCount = 0,
+    migrate: ddl.Migrate | None = None,
 ) -> tuple[str, ...]:
     """Return the statements that `install` would execute now; raises the same errors."""
     table = placed(conn, table)
     _require_relay(conn, table, relay_role, standbys)
     found = _precheck(conn, table, start)
-    steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
+    steps = _steps(table, relay_role, found, migrate)
     return tuple(statement for step in steps for statement in step.statements)
 
 
@@ -85,6 +86,7 @@ def install(
     start: str = "beginning",
     standbys: StandbyCount = 0,
     retry: LockRetry = _RETRY,
+    migrate: ddl.Migrate | None = None,
 ) -> None:
     """Prepare the database. It is idempotent, also after an interruption, and writers may write.
 
@@ -96,6 +98,7 @@ def install(
         relay_role: is granted the relay's privileges, if it is not the current role.
         start: with ``now``, existing rows without sequence numbers are not copied.
         standbys: the relay's `durability`.
+        migrate: see `ddl.installation`.
 
     Raises:
         SetupError: the server, the table or the role's privileges are not as required, the schema
@@ -105,7 +108,7 @@ def install(
     table = placed(conn, table)
     _require_relay(conn, table, relay_role, standbys)
     found = _precheck(conn, table, start)
-    steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
+    steps = _steps(table, relay_role, found, migrate)
     if any(_missed_rows(table, found.damage)):  # first, because the repair removes the evidence
         for key, value in repair_record("`bridge init` has repaired the trigger").items():
             PostgresState(("", table.table), table).put(conn, key, value)
@@ -153,6 +156,13 @@ def require_distinct_events(conn: Connection, table: JournalTable) -> None:
         return  # the installation reports it
     if is_unique_per_tenant(conn, layout, journal):
         _require_distinct_keys(conn, _without_parsing(table))
+
+
+def _steps(
+    table: JournalTable, relay_role: str | None, found: _Survey, migrate: ddl.Migrate | None
+) -> list[InstallStep]:
+    migrate = None if found.is_new else migrate
+    return ddl.installation(table, relay_role, found.members, found.traits, found.damage, migrate)
 
 
 def _execute(
@@ -241,7 +251,7 @@ def _damage(conn: Connection, table: JournalTable, members: list[Relation]) -> D
 
 
 def _lacks_objects(conn: Connection, table: JournalTable) -> bool:
-    """Return whether the outbox or the sequence is gone, which older records do not show."""
+    """Return whether the outbox or the sequence is gone, even if the record cannot show it."""
     needed = [table.sequence, *([table.read_table] if table.install == "outbox" else [])]
     return bool(table.install) and not all(catalog.relation(conn, table.home, n) for n in needed)
 

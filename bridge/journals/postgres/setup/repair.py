@@ -1,13 +1,12 @@
 """Statements with which `bridge init` accounts for rows that the trigger did not copy."""
 
-import json
 from dataclasses import replace
 
 from psycopg import sql
 
 from bridge.drivers.session_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
-from bridge.journals.postgres.db.table_expressions import event_key, stored_bytes, stored_source
+from bridge.journals.postgres.db.table_expressions import stored_bytes, stored_source
 from bridge.journals.postgres.setup.bypassed_rows import (
     KEYED_SNAPSHOT,
     aged_rows,
@@ -26,7 +25,7 @@ __all__ = [
     "begin_repair",
     "copy_waiting",
     "finish_waiting",
-    "note_older_trigger",
+    "note_unchecked",
     "repairs",
     "unknown_age_query",
 ]
@@ -64,12 +63,6 @@ def finish_waiting(names: Names, waiting: WaitingRows) -> list[str]:
     return [statement, names.fill(_FILE, "end_waiting")]
 
 
-def note_older_trigger(names: Names) -> list[str]:
-    """Return the statements for rows that a trigger before format 4 has seen, under the lock."""
-    cause = _part(names, "hid_repeats", not_installed=_part(names, "not_installed"))
-    return _note_unchecked(names, cause)
-
-
 def begin_repair(names: Names, damage: Damage) -> list[str]:
     """Return statements that keep relays from reading until `repairs` have run."""
     return [names.fill(_FILE, "begin_repair", damage=sql.Literal(damage.name))] if damage else []
@@ -81,7 +74,7 @@ def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: b
     has_outbox = table.install == "outbox"
     uncopied = _part(names, "has_uncopied", uncopied=sql.Literal(UNCOPIED))
     cause = sql.SQL("true") if damage >= Damage.MISSED else uncopied
-    statements = _note_unchecked(names, cause) if has_outbox and damage else []
+    statements = note_unchecked(names, cause) if has_outbox and damage else []
     statements += _complete_copies(names, layout, traits) if has_outbox else []
     if damage >= Damage.MISSED:
         statements += _recover(names, damage)
@@ -110,7 +103,8 @@ def unknown_age_query(names: Names, damage: Damage) -> str | None:
     return names.fill(_FILE, "unknown_age", source=source, **parts)
 
 
-def _note_unchecked(names: Names, cause: sql.Composable) -> list[str]:
+def note_unchecked(names: Names, cause: sql.Composable) -> list[str]:
+    """Return statements that record, if `cause` holds, that repeats so far have left no trace."""
     if names.table.layout.identity is None:
         return []
     return [names.fill(_FILE, "note_unchecked", key=sql.Literal(UNCHECKED_KEY), cause=cause)]
@@ -128,10 +122,6 @@ def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[
     ]
     if traits.binary_payload:
         statements.append(names.fill(_FILE, "add_binary_payloads", source=source))
-    if layout.identity in layout.headers:
-        key = sql.SQL(event_key("event_id", "persistence_id", payload))
-        header = sql.Literal(f'{json.dumps(layout.identity, ensure_ascii=False)}: "')
-        statements.insert(0, names.fill(_FILE, "add_event_keys", event_key=key, header=header))
     return statements
 
 

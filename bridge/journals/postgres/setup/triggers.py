@@ -127,7 +127,7 @@ def _copy_row(
     columns = _columns(names, traits, "NEW")
     values = {variable: columns[column] for variable, column in _VARIABLES.items()}
     assignments = (f"{to} := {text};" for to, text in values.items() if not text.startswith("NULL"))
-    # Formats 1 and 2 may write the same metadata column differently.
+    # A copy by an earlier trigger may have the same metadata column in another form.
     compared = ["payload", "event_type", *([] if layout.metadata else ["metadata"])]
     parts = {"number": "copy_nr" if layout.sequence_nr else "copy_place", "done": done}
     insert = _fill(

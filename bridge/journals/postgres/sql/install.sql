@@ -99,8 +99,8 @@ BEGIN
 END
 $bridge$
 
--- Completes a new outbox, or migrates one of format 1. ALTER TABLE takes ACCESS EXCLUSIVE even if
--- it changes nothing, hence the conditions.
+-- Adds what CREATE TABLE AS cannot. ALTER TABLE takes ACCESS EXCLUSIVE even if it changes nothing,
+-- hence the conditions.
 -- name: prepare_outbox
 DO $bridge$
 BEGIN

@@ -92,7 +92,3 @@ SELECT persistence_id, sequence_nr, sequence_nr,
             THEN event_key || int8send(ordering) ELSE event_key END
 FROM gone
 ON CONFLICT DO NOTHING
-
--- name: has_keys
-SELECT EXISTS (SELECT FROM pg_catalog.pg_attribute
-               WHERE attrelid = %(purged)s::regclass AND attname = 'purged_key')

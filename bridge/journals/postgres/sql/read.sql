@@ -112,17 +112,16 @@ ORDER BY {ordering} DESC LIMIT %(limit)s
 
 -- name: window_repeats
 -- The window's copies that are skipped because their key is purged, each with the number of its
--- event's first copy, and their count. Tables of format 1 lack the columns that `absent` supplies.
+-- event's first copy, and their count.
 SELECT {published_id},
        coalesce((SELECT first_nr FROM {purged} WHERE purged_key = first_key),
                 (SELECT sequence_nr FROM {outbox} WHERE event_key = first_key), own_nr),
        total
-FROM (SELECT NULL::bytea AS event_key, NULL::bytea AS purged_key) AS absent,
-LATERAL (SELECT persistence_id AS own_id, sequence_nr AS own_nr, ordering AS own_ordering,
-                substring(event_key FOR 16) AS first_key, count(*) OVER () AS total
-         FROM {outbox}
-         WHERE {in_window} AND EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
-         ORDER BY ordering LIMIT {limit}) AS skipped
+FROM (SELECT persistence_id AS own_id, sequence_nr AS own_nr, ordering AS own_ordering,
+             substring(event_key FOR 16) AS first_key, count(*) OVER () AS total
+      FROM {outbox}
+      WHERE {in_window} AND EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
+      ORDER BY ordering LIMIT {limit}) AS skipped
 ORDER BY own_ordering
 
 -- name: probe

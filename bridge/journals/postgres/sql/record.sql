@@ -31,9 +31,10 @@
                      AND d.xmin = ours.xmin))))
 
 -- name: write
+-- A reader refuses a `version` above its own format, and a trigger of any other `format`.
 INSERT INTO {state} (app, journal, key, value)
 VALUES ('', {table_text}, 'format', json_build_object(
-  'version', {version}, 'format', {format}, 'mapping', {mapping}::text, 'objects', {objects})::text)
+  'version', {format}, 'format', {format}, 'mapping', {mapping}::text, 'objects', {objects})::text)
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: read
@@ -50,10 +51,6 @@ SELECT (SELECT json_object_agg(key, value) FROM {state} WHERE app = '' AND journ
 
 -- name: recorded_as
 SELECT journal FROM {tables} AS recorded WHERE oid = {oid}::oid
-
--- name: function_source
-SELECT prosrc FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace
-WHERE nspname = {schema_text} AND proname = ANY ({function_names}::name[])
 
 -- name: capture
 -- What decides whether a writer's row gets to the reader: the table with the journal's name, and

@@ -14,12 +14,6 @@ INSERT INTO {state} (app, journal, key, value)
 SELECT '', {table_text}, {key}, last_value::text FROM {sequence} WHERE is_called AND ({cause})
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
--- name: hid_repeats
--- The installed trigger is older than format 4.
-NOT ({not_installed}) AND NOT EXISTS (
-  SELECT FROM {state} WHERE app = '' AND journal = {table_text}
-    AND CASE WHEN key = 'format' THEN (value::json ->> 'format')::int >= 4 END)
-
 -- name: has_uncopied
 EXISTS (SELECT FROM {read_table} WHERE starts_with(persistence_id, {uncopied}))
 
@@ -152,16 +146,6 @@ UPDATE {read_table} AS copied SET binary_payload = source.binary_payload FROM {s
 WHERE copied.binary_payload IS NULL AND source.binary_payload IS NOT NULL
   AND copied.persistence_id = source.persistence_id COLLATE "C"
   AND copied.sequence_nr = source.sequence_nr
-
--- name: add_event_keys
--- Adds the event key to copies of format 1, which have the event's id among their headers.
-UPDATE {read_table} AS copied SET event_key = keyed.event_key
-FROM (SELECT DISTINCT ON (1) {event_key} AS event_key, ctid AS copy_at
-      FROM {read_table},
-           nullif(split_part(split_part(metadata COLLATE "C", {header}, 2), '"', 1), '') AS event_id
-      WHERE event_key IS NULL ORDER BY 1, ordering) AS keyed
-WHERE copied.ctid = keyed.copy_at AND keyed.event_key IS NOT NULL
-  AND NOT EXISTS (SELECT FROM {read_table} AS other WHERE other.event_key = keyed.event_key)
 
 -- name: require_reanchor
 -- Without their witnesses, cursors are refused until `bridge cursors reanchor` has published the

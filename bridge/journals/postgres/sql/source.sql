@@ -6,7 +6,7 @@
 
 -- name: optional
 -- An unqualified name means the column of the table in {source} if it has one, and NULL otherwise.
-(SELECT present.* FROM (SELECT {nulls}) AS absent, LATERAL {source} AS present)
+(SELECT present.* FROM (SELECT NULL::bytea AS {column}) AS absent, LATERAL {source} AS present)
 
 -- name: own_source
 (SELECT {usable_id} AS persistence_id, persistence_id AS stored_id,
@@ -25,9 +25,6 @@
 -- purge record, because its insert waited for that commit. OFFSET keeps this an index lookup.
 NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
 
--- name: purged_keys
-(SELECT first_nr, purged_key FROM {purged})
-
 -- name: known_keys
 (SELECT event_key FROM {outbox} UNION ALL SELECT purged_key FROM {purged})
 
@@ -35,7 +32,8 @@ NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
 -- Rows of a journal without sequence numbers, with the numbers that their purged copies had.
 (SELECT persistence_id, stored_id, first_nr AS sequence_nr, first_nr AS stored_nr, payload,
         binary_payload, tags, "timestamp", event_type, metadata, first_nr AS moment, location
- FROM {source} AS unnumbered JOIN {keys} AS noted ON purged_key = event_key)
+ FROM {source} AS unnumbered
+ JOIN (SELECT first_nr, purged_key FROM {purged}) AS noted ON purged_key = event_key)
 
 -- name: backfill_source
 -- Rows without sequence numbers from before the log's start, with the numbers that `init` gave them.
@@ -173,7 +171,7 @@ to_json(split_part({column}::text COLLATE "default", '-', 1))::text
 jsonb_strip_nulls(jsonb_build_object({pairs}))
 
 -- name: headers_and_metadata
--- Merged here where that cannot fail, which is faster and what older relays expect.
+-- Merged here where that cannot fail, which is faster.
 coalesce(
   CASE WHEN {column} IS NULL THEN {headers}::text
        WHEN pg_typeof({column}) = 'jsonb'::regtype

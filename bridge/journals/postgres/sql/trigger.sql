@@ -50,8 +50,7 @@ DECLARE
 -- name: copy_row
 -- The exception handler runs when a column was renamed, dropped or retyped. It keeps the whole row
 -- and its location, so that `bridge init` can copy it properly.
--- Copies under a stand-in id have no time and no metadata that a relay of format 1 could read, so
--- that it stops instead of publishing them.
+-- A copy under a stand-in id has no time: it is parked, not published.
 BEGIN
     IF NOT ({wanted}) THEN
       {done};

@@ -66,10 +66,6 @@ WHERE {since}
 coalesce((SELECT min(first_nr) FROM {purged} WHERE purged_key = source.event_key),
          (SELECT min(sequence_nr) FROM {outbox} AS copied WHERE copied.event_key = source.event_key))
 
--- name: has_keys
-SELECT count(*) = 2 FROM pg_attribute
-WHERE (attrelid, attname) IN (({outbox}::regclass, 'event_key'), ({purged}::regclass, 'purged_key'))
-
 -- name: with_new_copies
 -- Keeps the server from hashing the payloads of other entities.
 stored_id IN (SELECT stored_id FROM {outbox} AS copied

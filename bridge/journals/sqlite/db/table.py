@@ -75,12 +75,9 @@ class SqliteTable:
     @property
     def trigger(self) -> str:
         """The statement that creates the trigger."""
-        return self._trigger(4)
-
-    @property
-    def format_2_trigger(self) -> str:
-        """The earlier one, which leaves no note of a row with the key of a purged event."""
-        return self._trigger(2)
+        parts = named_statements("bridge.journals.sqlite", "install")
+        new = expressions(self.layout, "NEW")
+        return parts["create_trigger"].format(journal_table=quoted(self.table), **new)
 
     @property
     def source(self) -> str:
@@ -106,19 +103,6 @@ class SqliteTable:
     def key(self) -> str:
         """The published id, as an expression of `persistence_id` and `sequence_nr`."""
         return self._names["key"]
-
-    def _trigger(self, version: int) -> str:
-        parts = named_statements("bridge.journals.sqlite", "install")
-        new = expressions(self.layout, "NEW")
-        is_purged = parts["is_purged"].format(**new)
-        note = parts["note_repeat"].format(is_purged=is_purged, **new)
-        return parts["create_trigger"].format(
-            journal_table=quoted(self.table),
-            format=version,
-            unless_purged=f" AND NOT {is_purged}" if version == 2 else "",
-            note_repeat="" if version == 2 else f"\n         {note}",
-            **new,
-        )
 
     def _source(self, more: dict[str, str]) -> str:
         if self.layout.is_own:

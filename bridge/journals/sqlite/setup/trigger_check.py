@@ -4,10 +4,9 @@ import re
 import sqlite3
 from collections.abc import Iterator
 
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, error, outdated
 from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER, interrupted_state
-from bridge.journals.shared.trigger.repeated_rows import hides_repeats
 from bridge.journals.sqlite.db.required_columns import table_exists, without_rowid
 from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import INSERT_TRIGGER, OUTBOX, SqliteTable
@@ -22,8 +21,7 @@ __all__ = [
     "schema_version",
 ]
 
-_FORMAT = "BEGIN /* format "
-"""Format 1 has no such comment."""
+_FORMAT = "BEGIN /* format 4 */"
 _APPLICATIONS_OWN = re.compile("(no such|unknown) (function|collation|module|tokenizer)")
 """Errors about extensions that the application loads into its own connections."""
 _AUDITED = "audited"
@@ -40,12 +38,8 @@ def check_trigger(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
     if problem := _misplaced(conn, table):
         yield error(f"{problem}: new events are not seen", RESTORE_TRIGGER)
     elif _FORMAT not in _installed(conn)[1]:
-        yield warning(
-            f"trigger {INSERT_TRIGGER} has format 1, in which some values fail the application's "
-            "INSERT",
-            "run `bridge init`; writers and relays can keep running",
-        )
-    elif _installed(conn)[1] not in (table.trigger, table.format_2_trigger):
+        yield outdated(table.table)
+    elif not is_current(conn, table):
         yield error(
             f"trigger {INSERT_TRIGGER} does not match the configuration of {table.table}",
             "run `bridge init`, which replaces it",
@@ -55,8 +49,6 @@ def check_trigger(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
             f"trigger {INSERT_TRIGGER} cannot run, so inserts into {table.table} fail: {failure}",
             "undo that change, or drop the table that it names and run `bridge init`",
         )
-    elif not is_current(conn, table):
-        yield hides_repeats(table.table, cleans_up=False)
 
 
 def is_current(conn: sqlite3.Connection, table: SqliteTable) -> bool:

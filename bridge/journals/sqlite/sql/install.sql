@@ -26,10 +26,13 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 -- name: create_trigger
 -- A row that is deleted and reinserted stays one event, also with OR REPLACE and after its copy was
 -- purged. A row without a usable key, or with another event's key, gets a stand-in id. That id is a
--- blob, so that relays of format 1 stop at it.
+-- blob, which equals no event's id.
+-- A row with the key of a purged event may be another event, since the earlier payload is gone. It
+-- leaves a note, which relays report and drop.
+-- The installed trigger is compared with this text, so a change to it needs a new format.
 CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table}
-WHEN {is_event}{unless_purged}
-BEGIN /* format {format} */
+WHEN {is_event}
+BEGIN /* format 4 */
   INSERT INTO bridge_outbox
     (persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata)
   VALUES (
@@ -37,7 +40,12 @@ BEGIN /* format {format} */
          THEN CAST({stand_in} || CASE WHEN EXISTS (
                 SELECT 1 FROM bridge_outbox AS copied
                 WHERE copied.persistence_id = CAST({stand_in} AS BLOB))
-              THEN hex(randomblob(8)) ELSE '' END AS BLOB){note_repeat}
+              THEN hex(randomblob(8)) ELSE '' END AS BLOB)
+         WHEN EXISTS (
+  SELECT 1 FROM bridge_purged AS noted
+  WHERE noted.persistence_id = {persistence_id}
+    AND {sequence_nr} BETWEEN noted.first_nr AND noted.last_nr)
+         THEN CAST('bridge-invalid-key:repeated/' || hex(randomblob(8)) || {persistence_id} AS BLOB)
          WHEN EXISTS (
                 SELECT 1 FROM bridge_outbox AS copied
                 WHERE copied.persistence_id = {persistence_id} AND copied.sequence_nr = {sequence_nr}
@@ -47,17 +55,6 @@ BEGIN /* format {format} */
     coalesce({sequence_nr}, 0), {payload}, {tags}, {timestamp}, {event_type}, {metadata})
   ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
 END
-
--- name: is_purged
-EXISTS (
-  SELECT 1 FROM bridge_purged AS noted
-  WHERE noted.persistence_id = {persistence_id}
-    AND {sequence_nr} BETWEEN noted.first_nr AND noted.last_nr)
-
--- name: note_repeat
--- The earlier payload is gone, so this may be another event. Relays report the note, and drop it.
-WHEN {is_purged}
-         THEN CAST('bridge-invalid-key:repeated/' || hex(randomblob(8)) || {persistence_id} AS BLOB)
 
 -- name: drop_trigger
 DROP TRIGGER IF EXISTS bridge_outbox_copy

@@ -11,6 +11,7 @@ from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.own_schema import own_schema_name
 from tests.contracts.journal_subject import Reading
 from tests.journals.dumps import schema_dump
+from tests.journals.outbox_trigger import assert_outdated
 from tests.journals.postgres.application import (
     DEBEZIUM,
     EVENTS,
@@ -95,23 +96,19 @@ def test_a_schema_that_an_administrator_created_is_used_and_kept(foreign: Foreig
 
 
 @pytest.mark.parametrize("how", ["outbox", "columns"])
-def test_an_installation_of_format_2_is_carried_on(application: MakeApplication, how: str) -> None:
+def test_an_installation_of_format_2_is_migrated_in_place(
+    application: MakeApplication, how: str
+) -> None:
     app = application(EVENTS, "actor-ts", how)
     before = schema_dump(app.url)
     _add(app, 1)
     app.init_format(2)
     _add(app, 2)
-    assert (app.findings("error"), "format 2" in app.findings("warning")) == ("", True)
-    reading = Reading(app)
-    assert payloads(reading.poll()) == ["events 1", "events 2"]
-    _add(app, 3)
+    assert_outdated(app)
     app.init()
-    _add(app, 4)
-    assert payloads(reading.poll()) == ["events 3", "events 4"]
-    assert "format 2" not in app.findings("warning")
+    _add(app, 3)
+    assert payloads(Reading(app).poll()) == ["events 1", "events 2", "events 3"]
     assert app.run(_SCHEMAS) == [("public",)]
-    record = "SELECT value::json ->> 'version' FROM bridge_state WHERE key = 'format'"
-    assert app.run(record) == [("2",)], "relays of 0.2.0 refuse a higher one"
     app.installer().uninstall(None, drop_events=False)
     assert schema_dump(app.url) == before
 
@@ -119,6 +116,7 @@ def test_an_installation_of_format_2_is_carried_on(application: MakeApplication,
 def test_a_new_journal_does_not_move_an_older_one(application: MakeApplication) -> None:
     old = application(EVENTS, "actor-ts", "outbox")
     old.init_format(2)
+    old.init()
     reading = Reading(old)
     application(DEBEZIUM, "debezium-outbox", "outbox").init()
     old.run("CREATE SCHEMA bridge_public_events")  # as a reader with ordering wal creates it

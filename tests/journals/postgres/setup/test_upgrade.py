@@ -1,4 +1,4 @@
-"""Installations of format 1 keep working, and `bridge init` upgrades them under load."""
+"""Readers refuse installations of format 1, and `bridge init` migrates them under load."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -7,6 +7,7 @@ import psycopg
 import pytest
 
 from tests.contracts.journal_subject import Reading, keys
+from tests.journals.outbox_trigger import assert_outdated
 from tests.journals.postgres.application import (
     DEBEZIUM,
     EVENTS,
@@ -18,11 +19,11 @@ from tests.waiting import wait_until
 
 
 @pytest.mark.parametrize("how", ["outbox", "columns"])
-def test_upgrade_with_writers_and_a_relay_running(application: MakeApplication, how: str) -> None:
+def test_upgrade_with_writers_running(application: MakeApplication, how: str) -> None:
     app = application(EVENTS, "actor-ts", how)
     app.run("INSERT INTO events VALUES ('old', 1, '', 't', 1)")
     app.init_format_1()
-    assert (app.findings("error"), "format 1" in app.findings("warning")) == ("", True)
+    assert_outdated(app)
     written, stop = {"a": 0, "b": 0}, threading.Event()
 
     def write(pid: str) -> None:
@@ -35,23 +36,20 @@ def test_upgrade_with_writers_and_a_relay_running(application: MakeApplication, 
         before = dict(written)
         wait_until(lambda: all(written[pid] > n + 20 for pid, n in before.items()), what="writes")
 
-    reading = Reading(app)
     with ThreadPoolExecutor() as pool:
         writers = [pool.submit(write, pid) for pid in written]
         try:
-            await_writes()
-            rows = reading.poll()
             await_writes()
             app.init()
             await_writes()
         finally:
             stop.set()
     assert [writer.exception() for writer in writers] == [None, None]
-    rows += reading.poll()
+    reading = Reading(app)
+    rows = reading.poll()
     assert len(rows) == 1 + sum(written.values())
     for pid, count in written.items():
         assert [nr for entity, nr in keys(rows) if entity == pid] == list(range(count))
-    assert "format 1" not in app.findings("warning")
     app.run("INSERT INTO events VALUES (NULL, NULL, '', 't', 1)")
     assert payloads(reading.poll()) == ["parked"]
 
@@ -61,11 +59,14 @@ def test_waiting_copies_get_an_identity(application: MakeApplication) -> None:
     add = "INSERT INTO outbox (aggregateid, payload) VALUES ('a', %s)"
     app.init_format_1()
     app.run(add, "1")
-    reading = Reading(app)
-    assert payloads(reading.poll()) == ["1"]
-    app.purge(reading)
+    # A relay of that format kept only the numbers of the copies that it purged.
+    numbers = "SELECT persistence_id, sequence_nr, sequence_nr FROM bridge_outbox"
+    app.run(f"INSERT INTO bridge_purged {numbers}; DELETE FROM bridge_outbox")
     app.run(add, "2")
+    assert_outdated(app)
     app.init()
+    assert app.run("SELECT value FROM bridge_state WHERE key = 'repeats_unchecked'") == [("2",)]
+    reading = Reading(app)
     app.run("UPDATE outbox SET done = true WHERE payload::text = '2'")
     app.run("CREATE PUBLICATION everything FOR ALL TABLES")
     assert payloads(reading.poll()) == ["2"]
@@ -79,24 +80,22 @@ def test_waiting_marten_copies_get_their_binary_payload(application: MakeApplica
     app.run(append, 1, None)
     app.init_format_1()
     app.run(append, 2, None)
-    reading = Reading(app)
-    assert payloads(reading.poll()) == ["{}", "{}"]
     app.run(append, 3, b"body")
     app.init()
     app.run("UPDATE mt_events SET is_archived = true")
-    assert payloads(reading.poll()) == ["body"]
+    assert payloads(Reading(app).poll()) == ["{}", "{}", "body"]
 
 
 @pytest.mark.parametrize(
     "columns",
     [{"tags": ["sales"]}, {"tags_column": "tags", "tags_format": "json"}, {"payload": "tags"}],
 )
-def test_a_trigger_of_format_1_with_other_columns_is_refused(
+def test_a_trigger_of_format_1_with_other_columns_is_refused_until_init(
     application: MakeApplication, columns: dict[str, object]
 ) -> None:
     app = application(EVENTS, "actor-ts", "outbox", **columns)
     app.init_format_1()
-    assert "created for other `columns`" in app.findings("error")
+    assert_outdated(app)
     app.init()
     assert app.findings("error") == ""
 
