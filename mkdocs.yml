@@ -116,7 +116,6 @@ nav:
       - operations/poller.md
       - operations/cut-over.md
       - operations/upgrade.md
-      - operations/before-1.0.md
   - Reference:
       - reference/configuration.md
       - reference/cli.md
