@@ -23,7 +23,7 @@ __all__ = [
 ]
 
 LAYERS: tuple[frozenset[str], ...] = (
-    frozenset({"documents", "errors", "redact", "retry", "span_hooks"}),
+    frozenset({"clock", "documents", "errors", "redact", "retry", "span_hooks"}),
     frozenset({"core"}),
     frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),

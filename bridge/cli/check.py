@@ -1,7 +1,6 @@
 """``bridge check``."""
 
 import json
-import time
 from collections.abc import Iterable
 from itertools import chain
 from typing import TYPE_CHECKING, NoReturn
@@ -10,6 +9,7 @@ import click
 
 from bridge.cli.options import journals_option, json_option
 from bridge.cli.state import CliState, pass_state
+from bridge.clock import wall_clock_ms
 
 if TYPE_CHECKING:
     from bridge.ops.check.result import CheckResult
@@ -31,7 +31,7 @@ def check(state: CliState, connect: bool, journal: str | None, as_json: bool) ->
     from bridge.ops.check.servers import check_servers  # noqa: PLC0415
 
     names = state.journals(journal)
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = wall_clock_ms()
     servers = check_servers(state.config, names, now_ms) if connect else ()
     print_checks(chain(check_configuration(state.config, names), servers), as_json=as_json)
 

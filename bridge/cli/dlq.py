@@ -1,13 +1,13 @@
 """``bridge dlq``."""
 
 import json
-import time
 from typing import TYPE_CHECKING
 
 import click
 
 from bridge.cli.options import journal_option, journals_option, json_option
 from bridge.cli.state import CliState, pass_state
+from bridge.clock import wall_clock_ms
 from bridge.errors import ConfigError, OperatorError
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def list_(state: CliState, journal: str | None, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps({n: parked_json(ledger) for n, ledger in found.items()}, indent=2))
         return
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = wall_clock_ms()
     click.echo("\n\n".join(parked_text(n, ledger, now_ms) for n, ledger in found.items()))
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
 from functools import partial
@@ -14,6 +13,7 @@ from bridge.cli.options import confirm, json_option, require_terminal, yes_optio
 from bridge.cli.progress import StepProgress, show_catching_up
 from bridge.cli.signals import cancelled_by_sigterm
 from bridge.cli.state import CliState, pass_state
+from bridge.clock import wall_clock_ms
 from bridge.errors import OperatorError
 
 if TYPE_CHECKING:
@@ -51,9 +51,7 @@ def status(state: CliState, target: str, *, as_json: bool) -> None:
 
     config = state.config
     found = _with_store(target, lambda loaded: projection_status(loaded, config))
-    lines = (
-        [json.dumps(found, indent=2)] if as_json else status_lines(found, int(time.time() * 1000))
-    )
+    lines = [json.dumps(found, indent=2)] if as_json else status_lines(found, wall_clock_ms())
     click.echo("\n".join(lines))
 
 

@@ -1,7 +1,6 @@
 """``bridge projection dlq``."""
 
 import json
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -9,6 +8,7 @@ import click
 
 from bridge.cli.options import json_option
 from bridge.cli.projection import note_option, repair, target_argument
+from bridge.clock import wall_clock_ms
 from bridge.errors import ConfigError, OperatorError
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def list_(target: str, *, as_json: bool) -> None:
         if as_json:
             click.echo(json.dumps(dead_letters_json(waiting, skipped), indent=2))
         else:
-            click.echo("\n".join(dead_letter_lines(waiting, skipped, int(time.time() * 1000))))
+            click.echo("\n".join(dead_letter_lines(waiting, skipped, wall_clock_ms())))
 
     repair(target, run)
 

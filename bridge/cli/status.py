@@ -1,12 +1,12 @@
 """``bridge status``."""
 
 import json
-import time
 
 import click
 
 from bridge.cli.options import journals_option, json_option
 from bridge.cli.state import CliState, pass_state
+from bridge.clock import wall_clock_ms
 
 __all__ = ["status"]
 
@@ -25,7 +25,7 @@ def status(state: CliState, journal: str | None, as_json: bool) -> None:
     from bridge.ops.status.view import status_json, status_text  # noqa: PLC0415 - slow
 
     found = [collect_status(state.config, name) for name in state.journals(journal)]
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = wall_clock_ms()
     if as_json:
         shown = [status_json(status, now_ms) for status in found]
         click.echo(json.dumps({"app": state.config.app, "journals": shown}, indent=2))

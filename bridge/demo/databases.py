@@ -2,12 +2,12 @@
 
 import os
 import sqlite3
-import time
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import RowKey
 from bridge.demo.scenario import TAG, Deposit
 from bridge.drivers.extras import require_driver
@@ -69,7 +69,7 @@ class DemoSession:
             if fair:
                 work()
                 return self._commit(key, payload, None, None)
-            timestamp_ms = _wall_ms()
+            timestamp_ms = wall_clock_ms()
             if self._dialect.serialize is None:
                 # Transactions exclude each other here, so applications do not work inside them.
                 work()
@@ -106,7 +106,7 @@ class DemoSession:
         if timestamp_ms is None:
             if self._dialect.serialize is not None:
                 self._conn.execute(self._dialect.serialize)
-            timestamp_ms = _wall_ms()
+            timestamp_ms = wall_clock_ms()
         self._conn.execute(self._sql("append_event"), (*key, payload, TAG, timestamp_ms))
         self._conn.execute(self._sql("append_tag"), (*key, TAG, timestamp_ms))
         if work is not None:
@@ -247,7 +247,3 @@ def open_database(url: str, run: str) -> DemoDatabase:
         f"--journal: the demo does not support {scheme or 'this URL'}",
         "give postgresql://user@host/database or sqlite:////path/of/a/new/file",
     )
-
-
-def _wall_ms() -> int:
-    return time.time_ns() // 1_000_000

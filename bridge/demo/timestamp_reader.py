@@ -2,11 +2,11 @@
 
 import bisect
 import threading
-import time
 from collections.abc import Collection, Iterable
 from contextlib import closing
 from dataclasses import dataclass
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import RowKey
 from bridge.demo.background import Background
 from bridge.demo.databases import BEGINNING, DemoDatabase
@@ -86,4 +86,4 @@ class TimestampReader:
         self.arrivals += found
         newest = found[-1]
         self._cursor = (newest.timestamp_ms, newest.persistence_id, newest.sequence_nr)
-        self._moves.append((time.time_ns() // 1_000_000, newest.timestamp_ms))
+        self._moves.append((wall_clock_ms(), newest.timestamp_ms))

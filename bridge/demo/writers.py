@@ -9,6 +9,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import RowKey
 from bridge.demo.background import Background
 from bridge.demo.databases import DemoDatabase
@@ -75,7 +76,7 @@ class Writers:
                 work = partial(self._stop.wait, work_time_s(number))
                 at_ms = session.append(key, payload, work, fair=self._fair)
                 last[pid] += 1
-                self.committed.append(CommittedEvent(key, at_ms, time.time_ns() // 1_000_000))
+                self.committed.append(CommittedEvent(key, at_ms, wall_clock_ms()))
 
     def _is_over(self) -> bool:
         return self._stop.is_set() or time.monotonic() > self._deadline

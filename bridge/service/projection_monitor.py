@@ -9,6 +9,7 @@ from typing import Any
 from prometheus_client import Counter, Histogram, Metric
 
 from bridge import __version__
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.projections import Event, Projection
 from bridge.projections.worker.loop import Worker
@@ -86,7 +87,7 @@ class ProjectionMonitor(WorkerObserver):
         )
 
     def committed(self, events: Sequence[Event], duration_s: float) -> None:
-        self._committed_at_ms = now_ms = time.time_ns() // 1_000_000
+        self._committed_at_ms = now_ms = wall_clock_ms()
         self._commits.inc()
         if events:
             self._applied += len(events)

@@ -1,7 +1,6 @@
 """The counters and histograms of a relay process, and each shard's latest commit."""
 
 import collections
-import time
 from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import chain, islice
@@ -9,6 +8,7 @@ from operator import attrgetter, itemgetter
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
+from bridge.clock import wall_clock_ms
 from bridge.core.clean_up import CleanUpReport
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
@@ -129,7 +129,7 @@ class RelayActivity(ShardObserver):
         )
 
     def failed(self, shard: int, failure: Failed, *, in_transaction: bool) -> None:
-        self.last_error = (failure.error.detached(), time.time_ns() // 1_000_000)
+        self.last_error = (failure.error.detached(), wall_clock_ms())
         if in_transaction:
             self._transactions.labels(self._journal, shard, "failed").inc()
         if failure.verdict is Verdict.FENCED:

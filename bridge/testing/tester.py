@@ -14,6 +14,7 @@ from sqlalchemy import URL, Engine, Executable, MetaData, Row, text
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from bridge import writer
+from bridge.clock import wall_clock_ms
 from bridge.core.projection.offsets import PartitionKey
 from bridge.envelope.inbound import Event
 from bridge.envelope.json_null import is_json_null
@@ -23,7 +24,7 @@ from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.stores.base import opened
 from bridge.projections.stores.engines import engine_or_url, new_engine
-from bridge.writer.encoding import check_append, encode_events, wall_clock_ms
+from bridge.writer.encoding import check_append, encode_events
 from bridge.writer.events import Model, is_model_class
 
 __all__ = ["AsyncProjectionTester", "ProjectionTester", "make_events"]

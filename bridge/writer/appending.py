@@ -5,8 +5,9 @@ from functools import partial
 from uuid import UUID
 
 from bridge import span_hooks
+from bridge.clock import wall_clock_ms
 from bridge.errors import ConfigError
-from bridge.writer.encoding import EventFields, EventRow, check_append, encode_events, wall_clock_ms
+from bridge.writer.encoding import EventFields, EventRow, check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import BIGINT_MAX, Event
 from bridge.writer.port import EventTable

@@ -2,7 +2,6 @@
 
 import datetime
 import json
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from decimal import Decimal
@@ -27,7 +26,7 @@ from bridge.writer.events import BIGINT_MAX, NAME_MAX_CHARACTERS, TAGS_MAX, Even
 from bridge.writer.lazy_strings import is_lazy_string
 from bridge.writer.models import codec_of
 
-__all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
+__all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events"]
 
 _KEY_HINT = "convert the keys with str(); of an Enum, take the value"
 
@@ -50,11 +49,6 @@ class EventRow(EventFields):
 
     persistence_id: str
     sequence_nr: int
-
-
-def wall_clock_ms() -> int:
-    """Return the current time in ms since 1970-01-01 UTC."""
-    return time.time_ns() // 1_000_000
 
 
 @contextmanager

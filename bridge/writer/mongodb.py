@@ -16,8 +16,9 @@ from pymongo.read_preferences import ReadPreference
 from pymongo.write_concern import WriteConcern
 
 from bridge import span_hooks
+from bridge.clock import wall_clock_ms
 from bridge.errors import ConfigError, UnavailableError
-from bridge.writer.encoding import EventFields, check_append, encode_events, wall_clock_ms
+from bridge.writer.encoding import EventFields, check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import Event
 

@@ -1,10 +1,10 @@
 """Reads and writes the pauses of a journal, in partition 0 of its parked topic."""
 
-import time
 from collections.abc import Iterable
 
 from confluent_kafka import KafkaException
 
+from bridge.clock import wall_clock_ms
 from bridge.envelope.parked_codec import PAUSE_KEY_PREFIX
 from bridge.envelope.pause_codec import Pause, decode_pause, encode_pause, pause_key
 from bridge.kafka.admin.topics import KafkaTopics
@@ -57,7 +57,7 @@ class KafkaPauses:
 
     def active(self) -> list[Pause]:
         """Return the pauses that are in force, in the order of `read`."""
-        return [pause for pause in self.read() if pause.is_active(time.time_ns() // 1_000_000)]
+        return [pause for pause in self.read() if pause.is_active(wall_clock_ms())]
 
     def write(self, pause: Pause) -> None:
         """Set or renew a pause."""

@@ -9,13 +9,13 @@ Kafka deletes a partition from its start. So it has not deleted an event's recor
   before its time.
 """
 
-import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
 from functools import cached_property
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
+from bridge.clock import wall_clock_ms
 from bridge.envelope.cut_over import CutOver
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S
 from bridge.kafka.client.errors import kafka_errors
@@ -120,7 +120,7 @@ def _newest_timestamps(
 ) -> dict[PartitionId, int]:
     """Bisect for the highest timestamp below each offset. Only ListOffsets sees a marker's."""
     low = dict.fromkeys(ends, 0)
-    high = dict.fromkeys(ends, time.time_ns() // 1_000_000 + _DAY_MS)
+    high = dict.fromkeys(ends, wall_clock_ms() + _DAY_MS)
     with (
         kafka_errors("listing offsets by time"),
         closing(create_client(Consumer, settings.reader())) as consumer,

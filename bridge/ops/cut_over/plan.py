@@ -1,11 +1,11 @@
 """Compare the journal with the connector's records, and refuse if events could be lost."""
 
-import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from functools import partial
 
+from bridge.clock import wall_clock_ms
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import RecordFacts, is_same_event
 from bridge.core.model.cursor import Cursor
@@ -379,7 +379,7 @@ class CutOverPlan:
         keeps_rows = self.report.records > 0 and not any(
             counts.without_row for counts in found.values()
         )
-        states, now_ms = {}, time.time_ns() // 1_000_000
+        states, now_ms = {}, wall_clock_ms()
         truncated = {at for at in partitions if self._spans[at][0] > 0}
         truncated_topics = {topic for topic, _ in truncated}
         truncated_topics.update(filter(self._names.is_compacted, self._topics))

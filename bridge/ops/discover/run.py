@@ -1,10 +1,10 @@
 """Survey a database, and report the proposal."""
 
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from bridge.clock import wall_clock_ms
 from bridge.config.backends.known import backend_of, url_problem
 from bridge.drivers.url_parts import UrlParts
 from bridge.errors import SetupError
@@ -95,7 +95,7 @@ def discover_config(
         "Compare with the table's present relay": differences(
             proposal.table,
             journal.effective_layout,
-            int(time.time() * 1000),
+            wall_clock_ms(),
             reads_wal=journal.ordering == "wal",
             knows_records=bool(poller.proof),
         ),
@@ -160,7 +160,7 @@ def _guessed(
         raise not_found(tables, wanted)
     proposal = propose(settings, groups, tables, survey.obstacles(groups[0][0]))
     journal = proposal.config.journals[JOURNAL]
-    for found, zone in zone_problems(journal, "", int(time.time() * 1000)):
+    for found, zone in zone_problems(journal, "", wall_clock_ms()):
         columns = proposal.columns | {"timezone": Guess(zone, found.what, unsure=True)}
         proposal = revised(settings, replace(proposal, columns=columns))
     if headers := renamed_trace_headers(journal.effective_layout, proposal.table):

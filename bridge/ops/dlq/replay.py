@@ -1,9 +1,9 @@
 """Request the release of parked entities and wait for the relay's response."""
 
 import secrets
-import time
 from collections.abc import Iterable, Mapping
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.sharding import Shard
@@ -104,5 +104,5 @@ def _request(entity: ParkedEntity, discard: int | None, note: str) -> ReleaseReq
         discard=discard,
         by=operator_name(),
         note=note,
-        requested_at_ms=time.time_ns() // 1_000_000,
+        requested_at_ms=wall_clock_ms(),
     )

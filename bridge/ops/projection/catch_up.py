@@ -1,8 +1,8 @@
 """Follow a projection until it has caught up, for `bridge projection reset --wait`."""
 
-import time
 from collections.abc import Callable
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.errors import OperatorError
 from bridge.ops.projection.status import error_line, projection_status
@@ -51,7 +51,7 @@ class CatchUp:
             lag += left
             if left and (error := partition["last_error"]) and error["blocking"]:
                 name = "{topic}[{partition}]".format_map(partition)
-                line = f"{name} is {error_line(error, time.time_ns() // 1_000_000)}"
+                line = f"{name} is {error_line(error, wall_clock_ms())}"
                 if self._named.get(name) != error["offset"]:
                     self._named[name] = error["offset"]
                     self._say(line)

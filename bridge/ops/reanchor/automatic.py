@@ -1,9 +1,9 @@
 """``relay.on_database_change: reanchor``: a relay re-anchors its journal without an operator."""
 
-import time
 from collections.abc import Mapping
 from contextlib import closing, suppress
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import LossCause
@@ -123,7 +123,7 @@ class _UnattendedReanchorer(Reanchorer):
         super()._finish({**notes, **self._loss})
 
     def _report_loss(self) -> None:
-        lost = LostEvents.of(self._newly_lost(), time.time_ns() // 1_000_000)
+        lost = LostEvents.of(self._newly_lost(), wall_clock_ms())
         # An interrupted run has noted its whole loss, and may since have marked a part as known.
         if lost.count and not any(cursor.resharding for cursor in self._cursors):
             report_loss(_log.error, LossCause.DATABASE, **lost.as_json())

@@ -1,12 +1,12 @@
 """Re-anchor a journal: compare it with its topics, and publish what they lack."""
 
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import groupby
 from typing import TextIO
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
 from bridge.core.model.losses import LossCause
@@ -153,7 +153,7 @@ class Reanchorer(CursorReset):
         """
         self.require_decided()
         self._store_renumbering()
-        notes, now_ms = dict(self._comparison.topics.notes), time.time_ns() // 1_000_000
+        notes, now_ms = dict(self._comparison.topics.notes), wall_clock_ms()
         if self._unseen() or self._skips_rows():
             notes |= given_up_note(LossCause.REANCHOR, now_ms)
         if self.findings.lost and any(self._newly_lost()):

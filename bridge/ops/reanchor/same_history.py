@@ -6,12 +6,12 @@ For a store without an order this is the only kind of re-anchoring. Its publishe
 what the topics hold, so it may continue if it has every entity up to its head.
 """
 
-import time
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import is_same_event
@@ -123,7 +123,7 @@ class SameHistoryReanchorer:
     def _loss_notes(self) -> Sequence[OutboundRecord]:
         notes = LossNotes((parked_topic_name(self._context.config.app, self._context.name), 0))
         if self.caveat:
-            notes.add(LossCause.REANCHOR, time.time_ns() // 1_000_000)
+            notes.add(LossCause.REANCHOR, wall_clock_ms())
         return notes.records()
 
     def _check(self) -> None:

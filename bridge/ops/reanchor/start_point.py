@@ -1,11 +1,11 @@
 """Determine where re-anchoring starts, before anything is changed."""
 
-import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from typing import Protocol
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import Position
@@ -105,7 +105,7 @@ def find_start_point(
         position=position,
         topics=(),
         rows=0,
-        committed_at_ms=time.time_ns() // 1_000_000,
+        committed_at_ms=wall_clock_ms(),
     )
     history = context.journal.install is not None
     unproven = (

@@ -4,12 +4,12 @@ The topic is the only record of progress. It is read after earlier runs have bee
 """
 
 import re
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import lru_cache
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import EncodedRowKey, JournalRow, UnreadableRow, persistence_id_bytes
 from bridge.core.relay.batching import Encoded, EncodedBlock, single_rows
 from bridge.core.relay.effects import Failed, Verdict
@@ -234,7 +234,7 @@ class Replay:
         """Encode for the events' own topics, but with the target's partitions and limits."""
         topics = dict.fromkeys(encoder.topics_of(rows), target)
         preferred = set(map(self._context.names.of_tag, self._wanted.tags))
-        for encoded in encoder.encode_page(rows, topics, time.time_ns() // 1_000_000):
+        for encoded in encoder.encode_page(rows, topics, wall_clock_ms()):
             if isinstance(encoded, EncodedBlock) and isinstance(encoded.records, LazyRecords):
                 records = encoded.records.redirected(target.name, _HEADER)
                 yield replace(encoded, records=records, targets=records.targets)

@@ -11,6 +11,7 @@ from concurrent import futures
 from contextlib import contextmanager
 from typing import Final
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ErrorCode, FencedError, PausedError
@@ -103,7 +104,7 @@ class PauseWatch:
             store, self._store = self._store or self._open_store(), None
             stored = store.read()
             self._store = store
-            now_ms = time.time_ns() // 1_000_000
+            now_ms = wall_clock_ms()
             before = self.pause
             self.pause = next((pause for pause in stored if pause.is_active(now_ms)), None)
             expired = (pause.name for pause in stored if not pause.is_active(now_ms))

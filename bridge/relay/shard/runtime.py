@@ -6,6 +6,8 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol, TypeVar
 
+from bridge.clock import wall_clock_ms
+
 __all__ = ["Inbox", "Runtime", "Task", "ThreadRuntime"]
 
 T = TypeVar("T")
@@ -54,7 +56,7 @@ class ThreadRuntime:
         return time.monotonic() * 1000
 
     def wall_ms(self) -> int:
-        return time.time_ns() // 1_000_000
+        return wall_clock_ms()
 
     def pause(self, ms: float) -> None:
         time.sleep(ms / 1000)

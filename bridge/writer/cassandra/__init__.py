@@ -13,10 +13,11 @@ from cassandra.cluster import EXEC_PROFILE_DEFAULT, Session
 from cassandra.query import BatchStatement, BatchType, BoundStatement
 
 from bridge import span_hooks
+from bridge.clock import wall_clock_ms
 from bridge.errors import ConfigError, SetupError, UnavailableError
 from bridge.writer.cassandra.driver import DRIVER_ERRORS, bound
 from bridge.writer.cassandra.index import HOUR_MS, slot_of
-from bridge.writer.encoding import EventFields, check_append, encode_events, wall_clock_ms
+from bridge.writer.encoding import EventFields, check_append, encode_events
 from bridge.writer.errors import SequenceConflictError
 from bridge.writer.events import Event
 

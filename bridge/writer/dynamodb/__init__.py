@@ -10,9 +10,10 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from bridge import span_hooks
+from bridge.clock import wall_clock_ms
 from bridge.writer.aws_errors import APPEND_AGAIN, dynamodb_errors, error_code, require_client
 from bridge.writer.dynamodb.items import Item, event_item, item_size
-from bridge.writer.encoding import check_append, encode_events, wall_clock_ms
+from bridge.writer.encoding import check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import Event
 

@@ -13,10 +13,11 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from bridge import span_hooks
+from bridge.clock import wall_clock_ms
 from bridge.errors import UnavailableError
 from bridge.logs import get_logger
 from bridge.writer.aws_errors import APPEND_AGAIN, require_client, s3_errors
-from bridge.writer.encoding import EventFields, check_append, encode_events, wall_clock_ms
+from bridge.writer.encoding import EventFields, check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import Event
 from bridge.writer.s3.keys import SIZE_UNIT, IndexEntry, append_key, entity_name

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.numbering import counted, last_number
@@ -273,7 +274,7 @@ class BinlogJournal:
                 discard_start(live.session, self._reader, e.what, position.taken)
             raise
         if live.log.take_possible_miss() and self._writes_checkpoint:
-            self._state.put(live.session, STATEMENT_KEY, str(time.time_ns() // 1_000_000))
+            self._state.put(live.session, STATEMENT_KEY, str(wall_clock_ms()))
         if reached:
             self._silence.caught_up()
             self._query_silence.caught_up()

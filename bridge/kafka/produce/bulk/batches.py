@@ -3,7 +3,6 @@
 https://kafka.apache.org/documentation/#recordbatch
 """
 
-import time
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -16,6 +15,7 @@ from typing import Any, NamedTuple
 from aiokafka import codec
 from aiokafka.record.util import calc_crc32c
 
+from bridge.clock import wall_clock_ms
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord
 from bridge.envelope.record_bytes import VARINTS, SmallKeyCache, record_fields, varint, with_header
@@ -146,7 +146,7 @@ def _split(
 def _batch(fields: list[bytes], times: list[int], compression: Compression | None) -> RecordBatch:
     """Encode records by column, so that no Python code runs for each of them."""
     if SEND_TIME in times:
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = wall_clock_ms()
         times = [now_ms if time_ms == SEND_TIME else time_ms for time_ms in times]
     count, encoded = len(fields), VARINTS.__getitem__
     time_deltas = map(encoded, map(sub, times, repeat(times[0])))

@@ -1,10 +1,10 @@
 """Find the rows that a poller has not sent, and refuse if the topics do not show them."""
 
-import time
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import CutOver, encode_events
@@ -245,7 +245,7 @@ class PollerPlan:
 
     def _truncated(self) -> Mapping[PartitionId, int | None]:
         """Return the argument `truncated` of `PollerIndex.evidence`."""
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = wall_clock_ms()
         found = {}
         for at, (begin, _) in self._spans.items():
             retention_ms = self._topics[at[0]].retention_ms

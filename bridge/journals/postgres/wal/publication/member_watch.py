@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from psycopg import Connection
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.losses import LossCause
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.ports.losses import RENAMED_KEY, UNREAD_KEY
@@ -90,7 +91,7 @@ class MemberWatch:
         if not joined and others == set(known["others"]):
             return {}
         state = {_KEY: _entry(others, [*known["renamed"], *joined])}
-        return state | ({RENAMED_KEY: _now_ms()} if joined else {})
+        return state | ({RENAMED_KEY: str(wall_clock_ms())} if joined else {})
 
     def _report_unread(self, unread: Mapping[_Table, str]) -> dict[str, str]:
         """Log each of these tables once, with its hint; return what to store."""
@@ -105,7 +106,7 @@ class MemberWatch:
                 hint=unread[member],
             )
         self._unread = {member.oid for member in unread}
-        return {UNREAD_KEY: _now_ms()} if new else {}
+        return {UNREAD_KEY: str(wall_clock_ms())} if new else {}
 
 
 def accept_members(database: WalDatabase, *, is_new_slot: bool) -> None:
@@ -182,7 +183,3 @@ def _recorded(database: WalDatabase) -> dict[str, Any]:
 
 def _entry(others: Iterable[int], renamed: Iterable[str]) -> str:
     return json.dumps({"others": sorted(others), "renamed": list(dict.fromkeys(renamed))})
-
-
-def _now_ms() -> str:
-    return str(time.time_ns() // 1_000_000)

@@ -5,12 +5,12 @@ SET LOGGED does. It does not show whether a row was written meanwhile, so the re
 """
 
 import json
-import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from psycopg import sql
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.losses import LossCause
 from bridge.journals.ports.losses import UNDONE_KEY
 from bridge.journals.postgres.db.table_set import Member, members_of
@@ -69,7 +69,7 @@ def report_undone_changes(database: WalDatabase, members: Sequence[Member] = ())
             _log.info("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
         for table, hint in found.undone:
             report_loss(_log.error, LossCause.UNDONE, journal=journal, table=table, hint=hint)
-            state[UNDONE_KEY] = str(time.time_ns() // 1_000_000)
+            state[UNDONE_KEY] = str(wall_clock_ms())
     if found.versions != known or not text:
         database.commit_state(state)
 
