@@ -55,7 +55,14 @@ class MysqlSession:
         url = sqlalchemy_url(journal_url, "the journal's URL")
         self._key = url.render_as_string()
         require_extra(url)
-        self._driver: Any = url.get_dialect().import_dbapi()
+        try:
+            self._driver: Any = url.get_dialect().import_dbapi()
+        except ImportError:
+            raise ConfigError(
+                f"the driver of {url.drivername} is not installed",
+                "install it, or write mysql:// for the driver of the extra `mysql`",
+                code="extra-missing",
+            ) from None
         options = {**connect_options(url), "charset": "utf8mb4", "autocommit": True}
         if silence:
             options.setdefault("read_timeout", math.ceil(silence.limit_s))
