@@ -36,7 +36,7 @@ def test_events_are_published_once_however_late_they_appear(
     fed, found_by = ordering == "auto", found["discovery"]["found_by"]
     assert (found["lag"]["rows"], found["ordering"]) == (0, "change_stream" if fed else ordering)
     assert (sum(found_by.values()), found_by["feed"]) == (11, fed)
-    assert "found by    index 9, " in bare_shop.bridge("status").out
+    assert "found by index 9, " in " ".join(bare_shop.bridge("status").out.split())
     assert bare_shop.bridge("cursors", "reanchor", "--yes").code == 0
     bare_shop.relay()
     assert bare_shop.differences() == {}
