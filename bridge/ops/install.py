@@ -1,10 +1,10 @@
 """`bridge init`: prepare the database, and note which rows a poller has sent by then."""
 
 import json
-import time
 from contextlib import closing, suppress
 from functools import partial
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
 from bridge.core.model.numbering import last_number
@@ -57,7 +57,7 @@ def install_journal(
         return None
     installer.plan(relay_role)  # names a missing table or column
     sent, left_out = journal.effective_layout.sent, None
-    note = PollerNote(time.time_ns() // 1_000_000, mark_of(sent))
+    note = PollerNote(wall_clock_ms(), mark_of(sent))
     with closing(open_outbox_table(config, name)) as table:
         if sent is not None:
             marks = table.marks()  # first, so that a row marked during the installation shows

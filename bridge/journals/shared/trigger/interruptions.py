@@ -4,9 +4,9 @@ MySQL and SQLite databases have a random identifier in `bridge_state`. An interr
 new suffix, so that relays of every version stop until an operator has re-anchored their cursors.
 """
 
-import time
 from collections.abc import Mapping
 
+from bridge.clock import wall_clock_ms
 from bridge.errors import OperatorError
 from bridge.journals.ports.losses import TRIGGER_REPAIRED
 
@@ -34,7 +34,7 @@ def interrupted_state(system: str, cause: str, token: str) -> dict[str, str]:
 
 def repair_record(cause: str) -> dict[str, str]:
     """Return the values that report a repair. The time tells it from an acknowledged one."""
-    return {CAUSE_KEY: cause, TRIGGER_REPAIRED: str(time.time_ns() // 1_000_000)}
+    return {CAUSE_KEY: cause, TRIGGER_REPAIRED: str(wall_clock_ms())}
 
 
 def require_uninterrupted(table: str, system: str, state: Mapping[str, str]) -> None:

@@ -1,13 +1,13 @@
 """Purge an outbox: advance a reader's checkpoint, and find the rows to delete."""
 
 import hashlib
-import time
 from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, TypeVar
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.rows import RowKey
@@ -94,7 +94,7 @@ class SqlOutbox(LazyConnection[Handle]):
             return  # during the backfill, a row without a copy counts as unpublished
         with self._session() as conn:
             self._system = self._witness.establish(conn, cursor.identity).system
-            now_ms = time.time_ns() // 1_000_000
+            now_ms = wall_clock_ms()
             advanced = checkpoint.advanced(released, parked, now_ms, self._retention_ms)
             if advanced != checkpoint:
                 self._state.advance(conn, checkpoint, advanced)
