@@ -21,8 +21,9 @@ from bridge.core.projection.offsets import (
     eviction_offset,
 )
 from bridge.errors import ConfigError, OperatorError
+from bridge.migrations.read_models import roll_back_prepared_batches
 from bridge.projections.replays import without_replays
-from bridge.projections.stores.base import BatchLocks, BusyError, ClaimLostError
+from bridge.projections.stores.base import BatchLocks, ClaimLostError
 from bridge.projections.stores.control import StoreControl
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, guard_of
 from bridge.projections.stores.dialects.base import HEAD, LATE
@@ -144,14 +145,6 @@ class SqlStore:
         return without_replays(await SqlControl(self._database).offset_rows(projection))
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        try:
-            return await self._claim(key, topic_id, initial)
-        except BusyError:
-            async with self._database.transaction("ending abandoned batches") as connection:
-                await self._database.dialect.end_abandoned(connection)
-            raise
-
-    async def _claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
         database, offsets = self._database, self._tables.offsets
         database.dialect.check_key(projection=key.projection, topic=key.topic)
         is_partition = matching(offsets, **key._asdict())
@@ -284,7 +277,7 @@ class SqlStore:
                     database.dialect.schema = await database.dialect.find_schema(connection)
                     self.locks = await sql_locks(database, connection)
                 async with database.transaction("ending abandoned batches") as connection:
-                    await database.dialect.end_abandoned(connection)
+                    await roll_back_prepared_batches(connection)
         except BaseException:
             await database.disconnect()
             raise

@@ -1,7 +1,7 @@
 """On MariaDB and MySQL a batch is a plain transaction, and a handler's commit loses no event."""
 
 import asyncio
-from contextlib import closing, suppress
+from contextlib import closing
 from glob import glob
 from uuid import uuid4
 
@@ -10,7 +10,6 @@ import pytest
 from bridge.errors import OperatorError
 from bridge.projections import Projection, SqlStore
 from bridge.projections.repairs import Repairs
-from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.dialects.mysql_guard import ends_transaction
 from tests.contracts.offset_store import ANNA, KEY
 from tests.contracts.store_control import START, TAGS
@@ -120,30 +119,22 @@ def _leave_prepared(url, xid, statement):
 
 
 @pytest.mark.parametrize("mysql_product", ["mariadb"])
-@pytest.mark.parametrize("moment", ["before the start", "while it runs"])
 @pytest.mark.slow
-def test_a_batch_that_version_0_2_0_left_prepared_is_rolled_back(
-    private_mysql, moment, monkeypatch
-):
-    monkeypatch.setattr("bridge.projections.stores.sql.CLAIM_WAIT_S", 1)
+def test_a_batch_that_version_0_2_0_left_prepared_is_rolled_back(private_mysql):
     server = private_mysql()
     model = Model(server.create_database())
-    running = SqlStore(model.url)
 
     async def work():
-        async with running:
-            await running.claim(KEY, "id-1", 0)
-            move = "UPDATE bridge_projection_offsets SET next_offset = 5"
-            sessions = {
-                _leave_prepared(model.url, f"bridge-{uuid4().hex}", move),
-                _leave_prepared(model.url, "bridge-of-another", "INSERT INTO applied VALUES (1)"),
-            }
-            wait_until(lambda: not sessions & set(model.run("SHOW PROCESSLIST")), 30)
-            if moment == "while it runs":
-                with suppress(BusyError):
-                    await running.claim(KEY, "id-1", 0)
-            async with running if moment == "while it runs" else SqlStore(model.url) as store:
-                assert (await store.claim(KEY, "id-1", 0)).next_offset == 0
+        async with SqlStore(model.url) as store:
+            await store.claim(KEY, "id-1", 0)
+        move = "UPDATE bridge_projection_offsets SET next_offset = 5"
+        sessions = {
+            _leave_prepared(model.url, f"bridge-{uuid4().hex}", move),
+            _leave_prepared(model.url, "bridge-of-another", "INSERT INTO applied VALUES (1)"),
+        }
+        wait_until(lambda: not sessions & set(model.run("SHOW PROCESSLIST")), 30)
+        async with SqlStore(model.url) as store:
+            assert (await store.claim(KEY, "id-1", 0)).next_offset == 0
 
     asyncio.run(work())
     assert [row[3] for row in server.run("XA RECOVER")] == [b"bridge-of-another"]

@@ -92,9 +92,6 @@ class StoreDialect(ABC):
         """Enclose a transaction's first write, if the database does not serve waiters in order."""
         return nullcontext()
 
-    async def end_abandoned(self, connection: AsyncConnection) -> None:  # noqa: B027
-        """Roll back batches that have outlived their connections, and still hold locks."""
-
     @abstractmethod
     async def lock_schema(self, connection: AsyncConnection) -> None:
         """Keep other workers from creating the tables, until `unlock_schema` and the commit."""

@@ -1,13 +1,10 @@
 """Read models in MariaDB and MySQL."""
 
-import re
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any, Final
 
 from sqlalchemy import Dialect, Executable, Table, text
 from sqlalchemy.dialects.mysql import insert
-from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
@@ -16,7 +13,6 @@ from bridge.logs import get_logger
 from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect, chunks
 from bridge.projections.stores.dialects.mysql_guard import MysqlGuard
-from bridge.projections.stores.errors import code_of
 from bridge.projections.stores.tables import MYSQL_KEY_BYTES, ProjectionTables
 
 __all__ = ["MysqlStoreDialect"]
@@ -24,8 +20,6 @@ __all__ = ["MysqlStoreDialect"]
 _log = get_logger("bridge.projection")
 
 _SCHEMA_WAIT_S: Final = 30
-_XID_OF_A_BATCH: Final = re.compile(rb"bridge-[0-9a-f]{32}")
-_UNKNOWN_XID: Final = "mysql 1397"
 _NOT_INNODB: Final = text(
     "SELECT table_name FROM information_schema.tables "
     "WHERE table_schema = COALESCE(:schema, DATABASE()) AND engine <> 'InnoDB' ORDER BY 1"
@@ -59,33 +53,6 @@ class MysqlStoreDialect(StoreDialect):
                 await run(f"SET ROLE {(new.role or 'NONE').replace('%', '%%')}")
         if new.schema and new.schema != old.schema:
             await run(f"USE {quote(new.schema)}")
-
-    async def end_abandoned(self, connection: AsyncConnection) -> None:
-        """Version 0.2.0 used XA, and a crash of MariaDB left its one-phase commits prepared.
-
-        Such a batch holds both its effects and its offset, so it is simply applied again.
-        """
-        if not self._dialect.is_mariadb:
-            return
-        run = connection.exec_driver_sql
-        found = (row.data for row in await run("XA RECOVER"))
-        xids = [x.encode() if isinstance(x, str) else x for x in found]
-        if not (xids := list(filter(_XID_OF_A_BATCH.fullmatch, xids))):
-            return
-        try:
-            await run("SET autocommit = 1")  # XA ROLLBACK is refused otherwise
-            with suppress(DBAPIError):  # replicas have never seen it prepared; needs a privilege
-                await run("SET sql_log_bin = 0")
-            for xid in xids:
-                try:
-                    await run(f"XA ROLLBACK x'{xid.hex()}'")
-                    _log.warning("prepared_batch_rolled_back", xid=xid.decode())
-                except DBAPIError as e:
-                    if code_of(e) != _UNKNOWN_XID:  # another worker's session has it, or had
-                        raise
-        finally:
-            await connection.invalidate()  # with its settings
-            await connection.rollback()
 
     async def lock_schema(self, connection: AsyncConnection) -> None:
         lock = f"SELECT GET_LOCK('bridge_projection_tables', {_SCHEMA_WAIT_S})"
