@@ -10,7 +10,7 @@ from django.db.models import signals
 
 from bridge.django import receivers
 from bridge.django.checks import check_databases, check_models_are_dumped
-from bridge.django.routing import PROJECTION, group_projection_models
+from bridge.django.routing import PROJECTION, register_router
 
 __all__ = ["BridgeAppConfig"]
 
@@ -56,7 +56,7 @@ class BridgeAppConfig(AppConfig):
         return apps.all_models[self.label].get(name) or super().get_model(name, require_ready)
 
     def ready(self) -> None:
-        group_projection_models()
+        register_router()
         # An app that is listed earlier would hide bridge's commands, which extend that app's.
         for module in _EXTENDED_COMMANDS:
             get_commands()[module.rpartition(".")[2]] = self.name

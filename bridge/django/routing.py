@@ -6,7 +6,7 @@ from django.db import DEFAULT_DB_ALIAS, connections, router
 
 from bridge.errors import ConfigError
 
-__all__ = ["JOURNAL", "PROJECTION", "group_projection_models", "is_routed_to", "journal_alias"]
+__all__ = ["JOURNAL", "PROJECTION", "is_routed_to", "journal_alias", "register_router"]
 
 JOURNAL: Final = "journal"
 PROJECTION: Final = "projection"
@@ -37,17 +37,26 @@ def journal_alias() -> str:
     return aliases[0]
 
 
-def group_projection_models() -> None:
-    """Let routers see all projection models under the one name `PROJECTION`.
+class _ProjectionRouter:
+    """Asks the project's routers about all projection models under the one name `PROJECTION`.
 
     Django passes each model's own name. A router that compares it with `PROJECTION` would keep the
-    offsets out of a dump of their read model. An additional router could not prevent that, because
-    `override_settings` replaces the list of routers.
+    offsets out of a dump of their read model.
     """
 
-    def allow_migrate(db: str, app_label: str, **hints: Any) -> bool:
-        if app_label == _LABEL and (name := hints.get("model_name")):
-            hints["model_name"] = JOURNAL if name.lower() == JOURNAL else PROJECTION
-        return type(router).allow_migrate(router, db, app_label, **hints)
+    def allow_migrate(
+        self, db: str, app_label: str, model_name: str | None = None, **hints: Any
+    ) -> bool | None:
+        if app_label != _LABEL or model_name in (None, JOURNAL, PROJECTION):
+            return None
+        name = JOURNAL if str(model_name).lower() == JOURNAL else PROJECTION
+        return router.allow_migrate(db, app_label, model_name=name, **hints)
 
-    vars(router)["allow_migrate"] = allow_migrate
+
+def register_router() -> None:
+    """Put bridge's router before the project's, if it has any.
+
+    `override_settings` replaces the list of routers, so bridge's commands call this again.
+    """
+    if router.routers and not isinstance(router.routers[0], _ProjectionRouter):
+        router.routers.insert(0, _ProjectionRouter())

@@ -7,8 +7,9 @@ import pytest
 from django.apps import apps
 from django.core import checks
 from django.core.management import CommandError, call_command, load_command_class
-from django.db import connection, transaction
+from django.db import connection, router, transaction
 from django.db.models import ProtectedError
+from django.db.utils import ConnectionRouter
 from django.test import override_settings
 
 from bridge.django.models import Journal
@@ -50,6 +51,10 @@ def test_a_router_may_look_up_the_model(capsys):
         call_command("migrate", "bridge")
         call_command("dumpdata")
     assert "bridge.journal" in capsys.readouterr().out
+
+
+def test_no_method_of_djangos_router_is_replaced():
+    assert router.allow_migrate.__func__ is ConnectionRouter.allow_migrate
 
 
 def test_deleting_is_refused():

@@ -6,6 +6,7 @@ from django.apps import apps
 from django.core.management import BaseCommand, CommandError, find_commands, load_command_class
 
 from bridge.django.apps import BridgeAppConfig
+from bridge.django.routing import register_router
 
 __all__ = ["extended_command", "require_listed_models"]
 
@@ -27,6 +28,7 @@ def extended_command(name: str, extension: type[BaseCommand]) -> BaseCommand:
         if app.name != BridgeAppConfig.name
         and name in find_commands(str(Path(app.path, "management")))
     )
+    register_router()
     base = type(load_command_class(next(providers, "django.core"), name))
     namespace = {"__module__": extension.__module__}
     command: BaseCommand = type("Command", (extension, base), namespace)()
