@@ -1,19 +1,16 @@
 """The retry policy for taking a lock on the application's table."""
 
-import time
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
-from random import Random
+from collections.abc import Iterator
+from dataclasses import dataclass
 
-__all__ = ["LockRetry", "random_pause"]
+from tenacity.wait import wait_base, wait_random
 
-_MIN_PAUSE_S = 0.05
-_MAX_PAUSE_S = 0.5
+from bridge.retry import attempts
 
+__all__ = ["LockRetry"]
 
-def random_pause(sleep: Callable[[float], None], random: Random) -> Callable[[], None]:
-    """Return a function that sleeps 50 to 500 ms, long enough for blocked writers to proceed."""
-    return lambda: sleep(random.uniform(_MIN_PAUSE_S, _MAX_PAUSE_S))
+_PAUSE = wait_random(0.05, 0.5)
+"""Seconds; long enough for blocked writers to proceed."""
 
 
 @dataclass(frozen=True)
@@ -21,19 +18,13 @@ class LockRetry:
     """How long to retry a lock.
 
     Attributes:
-        pause: sleeps between two attempts.
         limit_s: seconds after which no further attempt is made.
-        clock: monotonic seconds.
+        pause: between two attempts.
     """
 
-    pause: Callable[[], None] = field(default_factory=lambda: random_pause(time.sleep, Random()))
     limit_s: float = 60.0
-    clock: Callable[[], float] = field(default=time.monotonic)
+    pause: wait_base = _PAUSE
 
-    def attempts(self) -> Iterator[None]:
+    def attempts(self) -> Iterator[int]:
         """Yield for each attempt, pausing in between, until the limit has passed."""
-        deadline = self.clock() + self.limit_s
-        yield
-        while self.clock() < deadline:
-            self.pause()
-            yield
+        return attempts(self.limit_s, self.pause)

@@ -1,9 +1,7 @@
 """An application's actor-ts journal, and sessions for the roles that use it."""
 
 import threading
-import time
 from dataclasses import dataclass, field
-from random import Random
 from typing import Any
 from urllib.parse import quote
 
@@ -12,7 +10,7 @@ from psycopg import sql
 
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.setup.plan_and_apply import install, uninstall
-from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from bridge.journals.shared.lock_retry import LockRetry
 
 __all__ = ["ForeignJournal", "Writers"]
 
@@ -111,14 +109,12 @@ class ForeignJournal:
         )
 
     def install(self, how: Install, limit_s: float = 20.0, relay_role: str | None = None) -> None:
-        pause = random_pause(time.sleep, Random(7))
         conn = self.connect(self.owner)
-        install(conn, self.table(how), retry=LockRetry(pause, limit_s), relay_role=relay_role)
+        install(conn, self.table(how), retry=LockRetry(limit_s), relay_role=relay_role)
 
     def uninstall(self, how: Install, relay_role: str | None = None) -> None:
-        pause = random_pause(time.sleep, Random(7))
         conn = self.connect(self.owner)
-        uninstall(conn, self.table(how), retry=LockRetry(pause, 20.0), relay_role=relay_role)
+        uninstall(conn, self.table(how), retry=LockRetry(20.0), relay_role=relay_role)
 
     def positions(self, how: Install) -> dict[tuple[str, int], tuple[int | None, int | None]]:
         """Return (txid, ordering) by (persistence id, sequence number), as the relay would see

@@ -1,6 +1,6 @@
 """Cases specific to `columns`: writers can set the columns, and a large table needs an index."""
 
-from functools import partial
+import math
 
 import psycopg
 import pytest
@@ -8,6 +8,7 @@ import pytest
 from bridge.errors import SetupError
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.shared.lock_retry import LockRetry
+from bridge.retry import attempts
 from tests.journals.postgres.foreign import ForeignJournal
 
 
@@ -48,8 +49,8 @@ def test_interrupted_index_build_is_replaced(
     foreign: ForeignJournal, partitioned: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An old snapshot anywhere in the database keeps a concurrent build from ending."""
-    only_the_build_is_limited = partial(LockRetry, clock=lambda: 0.0)
-    monkeypatch.setattr("tests.journals.postgres.foreign.LockRetry", only_the_build_is_limited)
+    # Only the build is limited.
+    monkeypatch.setattr(LockRetry, "attempts", lambda self: attempts(math.inf, self.pause))
     if partitioned:
         foreign.make_partitioned()
     foreign.append(foreign.connect(foreign.writer), "p", 1)

@@ -22,7 +22,7 @@ def errors(conn: Connection, table: JournalTable) -> list[str]:
 
 def install_bridge(foreign: ForeignJournal, relay_role: str | None = None) -> Connection:
     owner = foreign.connect(foreign.owner)
-    install(owner, BRIDGE, retry=LockRetry(lambda: None, 5.0), relay_role=relay_role)
+    install(owner, BRIDGE, retry=LockRetry(5.0), relay_role=relay_role)
     return owner
 
 
@@ -32,14 +32,14 @@ def test_relay_role_gets_exactly_the_required_privileges(
 ) -> None:
     table = BRIDGE if how is None else foreign.table(how)
     owner, relay = foreign.connect(foreign.owner), foreign.connect(foreign.relay)
-    install(owner, table, retry=LockRetry(lambda: None, 5.0))
+    install(owner, table, retry=LockRetry(5.0))
     assert errors(owner, table) == []
     assert any("sees no schema" in what for what in errors(relay, table))
     foreign.run(foreign.connect(), f'GRANT USAGE ON SCHEMA {{schema}} TO "{quoted(foreign.relay)}"')
     found = errors(relay, table)
     assert any("lacks SELECT on" in what for what in found)
     assert any("lacks SELECT, INSERT, UPDATE on" in what for what in found)
-    install(owner, table, retry=LockRetry(lambda: None, 5.0), relay_role=foreign.relay)
+    install(owner, table, retry=LockRetry(5.0), relay_role=foreign.relay)
     assert errors(relay, table) == []
     assert bypassed_rows(relay, table, 5) == 0
 
@@ -165,13 +165,13 @@ def test_bridge_events_with_rows_is_kept(foreign: ForeignJournal) -> None:
         "INSERT INTO {schema}.bridge_state VALUES ('shop', 'orders', 'witness', 'w')",
     )
     with pytest.raises(SetupError, match="holds events"):
-        uninstall(owner, BRIDGE, retry=LockRetry(lambda: None, 5.0))
+        uninstall(owner, BRIDGE, retry=LockRetry(5.0))
     assert errors(owner, BRIDGE) == []
-    uninstall(owner, BRIDGE, retry=LockRetry(lambda: None, 5.0), drop_events=True)
+    uninstall(owner, BRIDGE, retry=LockRetry(5.0), drop_events=True)
     assert foreign.rows(owner, "SELECT app, key FROM {schema}.bridge_state") == [
         ("shop", "witness")
     ]
-    uninstall(owner, BRIDGE, retry=LockRetry(lambda: None, 5.0), relay=("shop", "orders"))
+    uninstall(owner, BRIDGE, retry=LockRetry(5.0), relay=("shop", "orders"))
     assert schema_dump(foreign.url) == before
 
 

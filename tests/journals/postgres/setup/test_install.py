@@ -285,7 +285,7 @@ def test_second_journal_of_a_schema_is_refused(foreign: ForeignJournal, how: Ins
     with pytest.raises(SetupError, match='for table Eve"nts'):
         plan_for(owner, other)
     with pytest.raises(SetupError, match='for table Eve"nts'):
-        uninstall(owner, other, retry=LockRetry(lambda: None, 1.0))
+        uninstall(owner, other, retry=LockRetry(1.0))
 
 
 def test_before_trigger_that_would_fire_after_ours(foreign: ForeignJournal, how: Install) -> None:

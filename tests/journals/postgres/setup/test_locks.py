@@ -2,14 +2,13 @@
 blocker.
 """
 
-from random import Random
-
 import pytest
+from tenacity.wait import wait_base
 
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.table import Install
 from bridge.journals.postgres.setup.plan_and_apply import install
-from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from bridge.journals.shared.lock_retry import LockRetry
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.foreign import ForeignJournal, Writers
 from tests.waiting import wait_until
@@ -26,18 +25,21 @@ def test_times_out_naming_the_blocker_and_lets_writers_through(
     writers = Writers(foreign, count=2)
     written: list[int] = []
 
-    def pause() -> None:
-        written.append(writers.total())
-        wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
+    class ThreePauses(LockRetry):
+        def attempts(self):
+            yield 1
+            for number in (2, 3, 4):
+                written.append(writers.total())
+                wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
+                yield number
 
-    a_second_a_pause = LockRetry(pause, 2.5, clock=lambda: len(written))
     with blocker.transaction():
         foreign.append(blocker, "slow", 1)
         writers.start()
         try:
             wait_until(lambda: writers.total() > 20, what="writers run")
             with pytest.raises(SetupError) as caught:
-                install(foreign.connect(foreign.owner), foreign.table(how), retry=a_second_a_pause)
+                install(foreign.connect(foreign.owner), foreign.table(how), retry=ThreePauses())
         finally:
             writers.stop()
     pid = blocker.info.backend_pid
@@ -61,10 +63,12 @@ def test_names_a_prepared_transaction(foreign: ForeignJournal) -> None:
 def test_pauses_between_tries_are_random_and_short(foreign: ForeignJournal) -> None:
     pauses: set[float] = set()
 
-    def sleep(pause: float) -> None:
-        pauses.add(pause)
-        if len(pauses) == 3:
-            raise InterruptedError
+    class Recorded(wait_base):
+        def __call__(self, retry_state):
+            pauses.add(LockRetry().pause(retry_state))
+            if len(pauses) == 3:
+                raise InterruptedError
+            return 0
 
     blocker = foreign.connect(foreign.writer)
     with blocker.transaction():
@@ -73,7 +77,7 @@ def test_pauses_between_tries_are_random_and_short(foreign: ForeignJournal) -> N
             install(
                 foreign.connect(foreign.owner),
                 foreign.table("outbox"),
-                retry=LockRetry(random_pause(sleep, Random(1)), 60.0),
+                retry=LockRetry(pause=Recorded()),
             )
     assert all(0.05 <= pause <= 0.5 for pause in pauses)
 
@@ -82,4 +86,4 @@ def test_refuses_a_connection_without_autocommit(foreign: ForeignJournal) -> Non
     conn = foreign.connect(foreign.owner)
     conn.autocommit = False
     with pytest.raises(ValueError, match="autocommit"):
-        install(conn, foreign.table("outbox"), retry=LockRetry(lambda: None, 1.0))
+        install(conn, foreign.table("outbox"), retry=LockRetry(1.0))

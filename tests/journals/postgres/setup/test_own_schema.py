@@ -54,14 +54,14 @@ def test_two_journals_of_a_schema_share_a_relay_role(foreign: ForeignJournal, ho
     foreign.run(owner, "CREATE TABLE {schema}.other (LIKE {journal} INCLUDING ALL)")
     before, other = schema_dump(foreign.url), JournalTable("actor-ts", how, SCHEMA, "other")
     foreign.install(how, relay_role=foreign.relay)
-    install(owner, other, retry=LockRetry(lambda: None, 5.0), relay_role=foreign.relay)
+    install(owner, other, retry=LockRetry(5.0), relay_role=foreign.relay)
     homes = {(own_schema_name(SCHEMA, name),) for name in (TABLE, "other")}
     assert set(foreign.rows(owner, _SCHEMAS)) == homes
     foreign.append(foreign.connect(foreign.writer), "p", 1)
     assert inspect(relay, foreign.table(how)).errors == ()
     foreign.uninstall(how, foreign.relay)
     assert inspect(relay, other).errors == ()
-    uninstall(owner, other, retry=LockRetry(lambda: None, 5.0), relay_role=foreign.relay)
+    uninstall(owner, other, retry=LockRetry(5.0), relay_role=foreign.relay)
     assert schema_dump(foreign.url) == before
 
 
@@ -136,7 +136,7 @@ def test_a_renamed_table_keeps_its_waiting_events(application: MakeApplication) 
     app.run("DELETE FROM renamed")
     renamed = JournalTable("actor-ts", "outbox", "public", "renamed")
     with pytest.raises(SetupError, match="was renamed or moved after it was installed as table ev"):
-        install(app.conn, renamed, retry=LockRetry(lambda: None, 5.0))
+        install(app.conn, renamed, retry=LockRetry(5.0))
     app.run("ALTER TABLE renamed RENAME TO events")
     assert payloads(reading.poll()) == ["renamed 1"]
 

@@ -47,7 +47,7 @@ def test_a_cloned_tenant_has_its_own_events(application: MakeApplication) -> Non
     assert payloads(reading.poll()) == ["1"]
     second = application("", "debezium-outbox", "outbox")
     second.table = replace(app.table, schema="second")
-    install(app.conn, second.table, retry=LockRetry(lambda: None, 5.0))
+    install(app.conn, second.table, retry=LockRetry(5.0))
     app.run(_ADD.format("second"), "3")
     assert (payloads(Reading(second).poll()), reading.poll()) == (["2", "3"], [])
 

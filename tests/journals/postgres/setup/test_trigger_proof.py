@@ -52,7 +52,7 @@ def test_init_refuses_to_miss_rows_under_forced_row_security(
         foreign.run(admin, f"ALTER TABLE {table} OWNER TO {{owner}}")
     owner = foreign.connect(foreign.owner)
     with pytest.raises(SetupError, match=r"(?s)row level security.*BYPASSRLS"):
-        install(owner, app.table, retry=LockRetry(lambda: None, 5.0))
+        install(owner, app.table, retry=LockRetry(5.0))
     foreign.run(admin, "ALTER ROLE {owner} BYPASSRLS")
-    install(owner, app.table, retry=LockRetry(lambda: None, 5.0))
+    install(owner, app.table, retry=LockRetry(5.0))
     assert payloads(Reading(app).poll()) == ["1"]
