@@ -12,6 +12,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from sqlalchemy import create_engine
 
 from bridge.config import load_config
+from bridge.errors import ConfigError
 from bridge.ops.debezium_import.files import read_options
 from tests.debezium.comparison import JSON, ROUTER, STRING, converters, routing
 from tests.hostile.consumer import TopicReader
@@ -395,7 +396,7 @@ def test_a_database_that_cannot_be_read_is_reported(importer, database_url, kafk
     assert "Column aggregateid is text not null" in ended.err
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "latin-1"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
 @pytest.mark.parametrize(
     "text",
     [
@@ -408,6 +409,12 @@ def test_a_database_that_cannot_be_read_is_reported(importer, database_url, kafk
 def test_each_format_is_read_in_each_encoding(text, encoding):
     options = read_options(io.BytesIO(text.encode(encoding)), None)
     assert options == {"connector.class": "x", "name": "Zürich", "port": "0123"}
+
+
+def test_a_file_in_another_encoding_is_not_guessed():
+    with pytest.raises(ConfigError, match="unreadable character at offset 24") as refusal:
+        read_options(io.BytesIO("connector.class=x\nname=Zürich".encode("latin-1")), None)
+    assert refusal.value.hint == "save it as UTF-8"
 
 
 def test_an_escaped_surrogate_pair_in_properties_is_one_character():

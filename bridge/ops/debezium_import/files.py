@@ -52,11 +52,12 @@ def read_options(file: BinaryIO, name: str | None) -> dict[str, str]:
 
 
 def _decoded(data: bytes) -> str:
-    """Decode a file of any of the three formats; `javaproperties` would assume Latin-1."""
+    """Decode a file of any of the three formats, whose text shows which one it is."""
     try:
         return data.decode(json.detect_encoding(data))
-    except UnicodeDecodeError:
-        return data.decode("latin-1")  # Java's encoding of properties
+    except UnicodeDecodeError as e:
+        what = f"connector: the file has an unreadable character at offset {e.start}"
+        raise ConfigError(what, "save it as UTF-8") from None
 
 
 def _documents(text: str) -> list[Any]:
