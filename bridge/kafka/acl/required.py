@@ -133,5 +133,6 @@ def _replay(config: Config, journal: str, name: str) -> Iterator[Acl]:
 
 def _projections(config: Config, journal: str) -> Iterator[Acl]:
     cursors = Resource("topic", cursor_topic_name(config.app, journal))  # for the switch offsets
-    yield from (Acl(topic, "Read") for topic in (*tag_topics(config, journal), cursors))
+    parked = Resource("topic", parked_topic_name(config.app, journal))  # for a cut-over's note
+    yield from (Acl(topic, "Read") for topic in (*tag_topics(config, journal), cursors, parked))
     yield Acl(Resource("group", projection_group_name(config.app, ""), prefixed=True), "Read")

@@ -7,7 +7,6 @@ from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError
-from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topics import cursor_topic_name
@@ -94,9 +93,6 @@ def is_relayed(
         return False
     if config.journals[journal].replaces_poller:
         return True
-    try:
-        notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
-    except AclError:  # `bridge acls` gives projections no access to the parked topic
-        return True
+    notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
     cut_over = CutOver.from_notes(notes)
     return cut_over is not None and topic in cut_over.topics

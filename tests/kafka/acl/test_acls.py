@@ -37,7 +37,10 @@ def test_tag_topics_are_covered_as_narrowly_as_possible(bridge, topics, expected
     printed = configured.call("acls", "--format", "strimzi", "--role", "projections")
     resources = [acl["resource"] for acl in YAML(typ="safe").load(printed)]
     found = {r["name"]: r["patternType"] for r in resources if r["type"] == "topic"}
-    assert found == expected | {"shop--orders--cursors": "literal"}
+    assert found == expected | {
+        "shop--orders--cursors": "literal",
+        "shop--orders--parked": "literal",
+    }
 
 
 def test_a_store_without_an_order_needs_its_heads_topic(bridge):

@@ -58,7 +58,8 @@ def test_a_relay_that_has_not_written_to_the_topic_is_not_enough(deleting, monke
 
     with monkeypatch.context() as patch:  # it cannot know whether there was a cut-over
         patch.setattr(assemble, "read_parked", deny)
-        assert _project(deleting) == []
+        with pytest.raises(AclError):
+            _project(deleting)
 
     deleting.write("a")
     deleting.drain()
