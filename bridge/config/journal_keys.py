@@ -22,6 +22,7 @@ from bridge.config.values import (
     Standbys,
     WholeNumber,
 )
+from bridge.drivers.url_parts import scheme_of, with_scheme
 from bridge.errors import ConfigError
 from bridge.layouts import Layout, is_outbox_from_log
 
@@ -221,7 +222,7 @@ class JournalKeys(Section):
 
 def canonical_url(url: str) -> str:
     """Normalize the scheme for the drivers: lower case, and ``postgresql`` in full."""
-    scheme, separator, rest = url.partition("://")
-    if not separator:
+    if "://" not in url:
         return url
-    return f"{'postgresql' if scheme.lower() == 'postgres' else scheme.lower()}://{rest}"
+    scheme = scheme_of(url)
+    return with_scheme(url, "postgresql" if scheme == "postgres" else scheme)

@@ -5,11 +5,11 @@ relays and commands out of each other's way: commands still fence the shards tha
 """
 
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
+from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.envelope.pause_codec import OPERATOR, Pause
 from bridge.errors import BridgeError, FencedError, PausedError
@@ -45,7 +45,7 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
     store = pause_store(config, journal)
     if not store.topic_exists():
         ensure_internal_topics(context.topics, config, journal, config.relay.shards)
-    now_ms = _now_ms()
+    now_ms = wall_clock_ms()
     since_ms = next((pause.since_ms for pause in store.read() if pause.name == OPERATOR), now_ms)
     store.write(Pause(OPERATOR, operator_name(), reason, since_ms, now_ms + alert_after_ms))
     try:
@@ -89,7 +89,7 @@ def relays_paused(
     if not store.topic_exists():
         yield
         return
-    now_ms, name = _now_ms(), process_name()
+    now_ms, name = wall_clock_ms(), process_name()
     by = name if exclusive else operator_name()
     pause = Pause(name, by, reason, now_ms, now_ms + _COMMAND_ALERT_MS)
     with _leased(store, pause):
@@ -108,7 +108,7 @@ def _leased(store: KafkaPauses, pause: Pause) -> Iterator[None]:
     """Keep the pause in force while the block runs."""
 
     def write() -> None:
-        store.write(replace(pause, expires_at_ms=_now_ms() + LEASE_MS))
+        store.write(replace(pause, expires_at_ms=wall_clock_ms() + LEASE_MS))
 
     def renew() -> None:
         while not ended.wait(LEASE_MS / _RENEWALS_PER_LEASE / 1000):
@@ -145,7 +145,3 @@ def _fence(context: JournalContext, shards: int) -> None:
         ) as publisher:
             if failure := publisher.open(BATCH_BYTES):
                 raise failure.error
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

@@ -1,11 +1,11 @@
 """An operator's changes to a projection's state. Each is safe beside running workers."""
 
-import time
 from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Literal, NamedTuple
 
+from bridge.clock import wall_clock_ms
 from bridge.core.projection.offsets import EntityKey
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.logs import get_logger
@@ -185,4 +185,4 @@ class Repairs:
         event: tuple[str | None, int | None],
         note: str,
     ) -> SkippedEvent:
-        return SkippedEvent(action, *location, *event, self._by, note, time.time_ns() // 1_000_000)
+        return SkippedEvent(action, *location, *event, self._by, note, wall_clock_ms())

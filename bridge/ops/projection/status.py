@@ -13,7 +13,7 @@ from bridge.ops.projection.topics import SubscribedTopics
 from bridge.ops.text import age, columns, printable
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.control import PartitionFailure, control_of
+from bridge.projections.stores.control import PartitionFailure
 from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["error_line", "projection_status", "status_lines"]
@@ -21,13 +21,11 @@ __all__ = ["error_line", "projection_status", "status_lines"]
 
 async def projection_status(projection: ProjectionSpec, config: Config) -> dict[str, Any]:
     """Return the status as JSON with stable keys. The store must be open."""
-    name, control = projection.name, control_of(projection.store)
+    name, control = projection.name, projection.store.control
     # Read before the high watermarks, so that no offset is beyond them.
     stored = await projection.store.stored(name)
-    failures = (
-        {failure.key[1:]: failure for failure in await control.failures(name)} if control else {}
-    )
-    waiting = await control.waiting(name) if control else ()
+    failures = {failure.key[1:]: failure for failure in await control.failures(name)}
+    waiting = await control.waiting(name)
     topics = await asyncio.to_thread(SubscribedTopics, projection, config)
     owners = await asyncio.to_thread(_owners, config, name)
     partitions: list[dict[str, Any]] = [

@@ -21,7 +21,6 @@ __all__ = [
     "StoreControl",
     "TagTopics",
     "WaitingEntity",
-    "control_of",
     "entity_of",
 ]
 
@@ -209,11 +208,6 @@ class StoreControl(Protocol):
             tags: consider only the topics of these registered tags.
             source: consider only the entity of this journal.
         """
-
-
-def control_of(store: object) -> StoreControl | None:
-    """Return the control of an open store; None if it has none."""
-    return getattr(store, "control", None)
 
 
 def entity_of(event: Event) -> EntityKey:

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer
@@ -35,7 +36,7 @@ from bridge.projections.worker.batches import (
     index_of,
     log_fields,
 )
-from bridge.projections.worker.failures import Failure, FailurePolicy, Retries, now_ms, now_s
+from bridge.projections.worker.failures import Failure, FailurePolicy, Retries, now_s
 from bridge.projections.worker.ports import PartitionId, WorkerObserver
 from bridge.projections.worker.turn_waits import TurnWaiter
 
@@ -343,7 +344,9 @@ class Applier:
         # Only the event that has failed gets an error. The others wait behind their entity's first.
         failed_offset, error = self._failures.retries[key].given_up or (None, None)
         letters = [
-            DeadLetter(item.event, error if item.seen.offset == failed_offset else None, now_ms())
+            DeadLetter(
+                item.event, error if item.seen.offset == failed_offset else None, wall_clock_ms()
+            )
             for item in items
         ]
         if not await self._store.control.add_dead_letters(tx, key.projection, letters):

@@ -1,13 +1,13 @@
 """Decide what follows a failed batch: a repetition, a pause, a dead letter or a stop."""
 
 import asyncio
-import time
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
+from bridge.clock import wall_clock_ms
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import RetryPolicy
@@ -23,7 +23,7 @@ from bridge.projections.stores.base import FormerOwnerError, is_conflict, is_out
 from bridge.projections.stores.control import PartitionFailure
 from bridge.projections.worker.batches import BatchItem, log_fields
 
-__all__ = ["Failure", "FailurePolicy", "Retries", "now_ms", "now_s"]
+__all__ = ["Failure", "FailurePolicy", "Retries", "now_s"]
 
 _log = get_logger("bridge.projection")
 
@@ -178,7 +178,7 @@ class FailurePolicy:
         if not before:
             at = (claim.key, record.offset, claim.next_offset)
             seen = failure.item.seen if failure.item else None
-            stored = PartitionFailure(*at, seen, cause_of(failure.error), now_ms())
+            stored = PartitionFailure(*at, seen, cause_of(failure.error), wall_clock_ms())
             with suppress(UnavailableError):
                 await self._store.control.report(stored)
         return not before
@@ -218,8 +218,3 @@ def _name(record: InboundRecord) -> str:
 def now_s() -> float:
     """Return the time of the event loop's clock, which also times the pauses."""
     return asyncio.get_running_loop().time()
-
-
-def now_ms() -> int:
-    """Return the time in Unix ms."""
-    return time.time_ns() // 1_000_000
