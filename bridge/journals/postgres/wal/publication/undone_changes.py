@@ -63,7 +63,7 @@ def report_undone_changes(database: WalDatabase, members: Sequence[Member] = ())
     known = json.loads(text or "{}")
     found = _compare(database, members, known)
     state = {VERSIONS_KEY: json.dumps(found.versions)}
-    if text:  # a slot of 0.3.0 has no versions yet
+    if text:  # else there is nothing to compare with
         journal = database.table.display_name
         for table in found.rewritten:
             _log.info("table_rewritten", journal=journal, table=table, hint=_MIGRATED)
