@@ -16,7 +16,7 @@ __all__ = ["init", "uninstall"]
 @relay_role_option("Grant the relay's privileges to this role.")
 @pass_state
 def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | None) -> None:
-    """Create the database objects that the relay needs, or migrate those of an earlier release.
+    """Create or migrate the database objects that the relay needs.
 
     Applications can keep writing meanwhile.
     """
