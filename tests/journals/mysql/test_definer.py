@@ -183,6 +183,7 @@ def test_a_user_who_sees_the_trigger_without_its_privilege_notices_its_loss(
     foreign.run("REVOKE TRIGGER ON * FROM %s", name)
     foreign.url = as_root.replace("root@", f"{name}@")
     reading = Reading(foreign)
+    assert "may not read trigger" in str(foreign.installer().inspect().warnings)
     foreign.url = as_root
     reading.poll()
     foreign.commit(("p", 1))

@@ -5,6 +5,7 @@ import pytest
 from bridge.config import load_config
 from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
+from bridge.ops.context import JournalContext
 from bridge.projections import MemoryStore, Projection
 from bridge.projections.worker import assemble
 from tests.logs.capture import capture_logs
@@ -56,10 +57,12 @@ def test_a_relay_that_has_not_written_to_the_topic_is_not_enough(deleting, monke
     def deny(*_):
         raise AclError("denied")
 
+    context = JournalContext(load_config(deleting.bridge.config, {}), "orders")
+    cursors = [stored.cursor for stored in context.cursors()]
     with monkeypatch.context() as patch:  # it cannot know whether there was a cut-over
         patch.setattr(assemble, "read_parked", deny)
         with pytest.raises(AclError):
-            _project(deleting)
+            assemble.is_relayed(context.config, "orders", context.brokers, cursors, "connector's")
 
     deleting.write("a")
     deleting.drain()

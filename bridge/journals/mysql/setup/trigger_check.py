@@ -16,7 +16,7 @@ from bridge.journals.mysql.setup.trigger_definitions import (
     definitions,
     has_current_format,
 )
-from bridge.journals.ports.findings import Finding, error, outdated
+from bridge.journals.ports.findings import Finding, error, outdated, warning
 from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER
 
 __all__ = ["INSTALLED_TIME", "Triggers", "has_uncopied"]
@@ -26,7 +26,10 @@ INSTALLED_TIME = "installed_time"
 
 
 class Installed(NamedTuple):
-    """A trigger as the catalog has it; `created` is in seconds since 1970."""
+    """A trigger as the catalog has it; `created` is in seconds since 1970.
+
+    MariaDB lists a trigger to any writer, but with an empty `body`.
+    """
 
     table: str
     created: str
@@ -51,7 +54,7 @@ class Triggers:
         params = {"triggers": list(table.triggers)}
         found = session.rows(load("trigger", "installed"), params) if table.triggers else ()
         self.installed = {
-            name: Installed(on_table, str(created), str(body), str(definer))
+            name: Installed(on_table, str(created), str(body or ""), str(definer))
             for name, on_table, created, body, definer in found
         }
         has_state = engine_of(session, STATE_TABLE) is not None
@@ -114,7 +117,9 @@ class Triggers:
         """Compare the triggers, all of which must be installed, with the needed ones."""
         for name, needed in self.needed.items():
             found = self.installed[name]
-            if found.body.startswith(LABEL_PREFIX) and not found.body.startswith(needed.label):
+            if not found.body:
+                yield self._unreadable(name)
+            elif found.body.startswith(LABEL_PREFIX) and not found.body.startswith(needed.label):
                 yield error(
                     f"trigger {name} does not match the configuration or the columns of "
                     f"{found.table}",
@@ -123,6 +128,14 @@ class Triggers:
             elif not has_current_format(self._table, name, found.body):
                 yield outdated(self._table.table)
                 return
+
+    def _unreadable(self, name: str) -> Finding:
+        """Return a warning, or an error if the clean-up would delete rows on the trigger's word."""
+        report = warning if self._table.delete_after_ms is None else error
+        return report(
+            f"the user may not read trigger {name}, so it is unknown whether that is current",
+            "run `bridge init` with --relay-role, which grants TRIGGER",
+        )
 
 
 def has_uncopied(session: MysqlSession) -> bool:
