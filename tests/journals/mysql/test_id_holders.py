@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from itertools import count
 from threading import Event
 from typing import cast
@@ -16,7 +16,6 @@ from bridge.journals.gaps.journal import GapsJournal
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.statements import load
 from tests.contracts.journal_subject import WIDE, keys
 from tests.journals.mysql.subject import Client, MysqlSubject
 from tests.services.mysql import database_of
@@ -232,11 +231,12 @@ class _Listed:
     def __init__(self, *commands: tuple[str, str | None]) -> None:
         self._commands = iter(commands)
 
-    def rows(self, statement: str) -> list[tuple[object, ...]]:
-        if statement != load("open_transactions", "statements"):
-            return []
+    def rows(self, _statement: str) -> list[tuple[object, ...]]:
+        return []
+
+    def undecoded_rows(self, _statement: str) -> list[tuple[object, ...]]:
         command, text = next(self._commands)
-        return [(2, "app", "host", "shop", command, 3, "", text)]
+        return [(2, b"app", b"host", b"shop", command.encode(), 3, b"", text and text.encode())]
 
     def writing(self) -> frozenset[int]:
         return frozenset()
@@ -249,6 +249,28 @@ def test_a_writer_with_an_unknown_statement_is_waited_for() -> None:
         server = _Listed(*seen)
         fence = MysqlHorizon(cast(MysqlSession, server), cast(TransactionList, server))
         assert [fence.has_passed() for _ in seen[1:]] == [False, False, True]
+
+
+def test_a_statement_that_is_cut_inside_a_character_is_waited_for(
+    ours: MysqlSubject, session: MysqlSession
+) -> None:
+    """The server lists the first 100 bytes; with both paddings, one of them ends in half an ä."""
+    name = database_of(ours.url)
+    session.rows(f"SELECT GET_LOCK('{name}', 0)")
+    with ThreadPoolExecutor(2) as pool, ExitStack() as stack:
+        for padding in ("", "x"):
+            other = stack.enter_context(connect(ours.url, "waiting"))
+            wait = f"GET_LOCK('{name}', 60) + RELEASE_LOCK('{name}')"
+            pool.submit(other.rows, f"SET @text = '{padding}{'ä' * 60}', @lock = {wait}")
+            wait_until(lambda it=other: _state(ours, it.id) == "User lock", what="it waits")
+        try:
+            fence = MysqlHorizon(session, TransactionList(session))
+            assert not fence.has_passed()
+            assert session.value("SELECT 'ä'") == "ä"
+        finally:
+            session.rows(f"SELECT RELEASE_LOCK('{name}')")
+            pool.shutdown()
+    wait_until(fence.has_passed, what="the fence passes")
 
 
 def _state(subject: MysqlSubject, thread: int) -> object:

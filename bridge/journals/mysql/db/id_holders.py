@@ -108,11 +108,16 @@ def replication_runs(session: MysqlSession) -> bool:
 
 
 def _processes(session: MysqlSession) -> list[_Process]:
-    listed = session.rows(load("open_transactions", "statements"))
+    # MariaDB cuts a statement's text after 100 bytes, also inside a character.
+    listed = session.undecoded_rows(load("open_transactions", "statements"))
     return [
-        _Process(id_, user, command, int(seconds or 0), text or "")
+        _Process(id_, _text(user), _text(command), int(seconds or 0), _text(text))
         for id_, user, _, _, command, seconds, _, text, *_ in listed
     ]
+
+
+def _text(data: bytes | None) -> str:
+    return (data or b"").decode(errors="replace")
 
 
 def _running(session: MysqlSession) -> Mapping[int, _Statement]:

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Container, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext, suppress
 from functools import cached_property
 from importlib import import_module
 from typing import Any
@@ -88,6 +88,15 @@ class MysqlSession:
         with self._executed(statement, params) as cursor:
             found: Rows = cursor.fetchall()
             return found
+
+    def undecoded_rows(self, statement: str) -> Rows:
+        """Like `rows`, with bytes for strings: for text that is not ours, and may be invalid."""
+        self.rows("SET character_set_results = binary")
+        try:
+            return self.rows(statement)
+        finally:
+            with suppress(BridgeError):  # the connection is lost, which the next statement shows
+                self.rows("SET character_set_results = utf8mb4")
 
     def refusal(self, statement: str, numbers: Container[int]) -> str | None:
         """Execute a statement; return the message of an error with one of `numbers`, else None."""

@@ -31,7 +31,7 @@ class MysqlStoreDialect(StoreDialect):
 
     guard = MysqlGuard
     session_query = "SELECT CONNECTION_ID(), DATABASE(), CURRENT_ROLE()"
-    sessions_query = "SHOW PROCESSLIST"
+    sessions_query = "SELECT id FROM information_schema.processlist"
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
