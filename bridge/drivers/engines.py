@@ -41,6 +41,8 @@ def limit_waits(engine: Engine) -> None:
         event.listen(engine, "do_connect", _connect_postgres)
     elif engine.dialect.driver in {"pymysql", "mysqldb"}:
         event.listen(engine, "do_connect", _connect_mysql)
+    elif engine.dialect.driver == "asyncmy":
+        event.listen(engine, "do_connect", _prepare_asyncmy)
 
 
 def set_up_mysql(engine: Engine) -> None:
@@ -68,6 +70,10 @@ def _connect_postgres(dialect: Dialect, _: object, args: Any, options: dict[str,
 
 def _connect_mysql(dialect: Dialect, _: object, __: object, options: dict[str, Any]) -> Any:
     return mysql.connect(dialect.loaded_dbapi, options)
+
+
+def _prepare_asyncmy(_: Dialect, __: object, ___: object, options: dict[str, Any]) -> None:
+    mysql.encode_password(options)
 
 
 def connection_error(error: Any, what: str, *, reached: bool) -> BridgeError | None:

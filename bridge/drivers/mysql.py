@@ -9,7 +9,7 @@ from bridge.drivers import failures
 from bridge.drivers.failures import DeadlockError, Refusal, network_error, refused
 from bridge.errors import BridgeError, ConfigError
 
-__all__ = ["connect", "connection_error", "require_internals"]
+__all__ = ["connect", "connection_error", "encode_password", "require_internals"]
 
 _REFUSALS: Final[Mapping[Refusal, frozenset[int]]] = {
     # Also: host not allowed, password expired, account locked, unusable authentication plugin.
@@ -47,7 +47,7 @@ def connect(driver: Any, options: Mapping[str, Any]) -> Any:
         return driver.connect(**settings)
     except OSError as e:  # the drivers wrap those of the network
         raise refused("database-tls", f"MySQL: reading the TLS files in the URL: {e}") from None
-    except (TypeError, ValueError) as e:
+    except (AttributeError, NotImplementedError, TypeError, ValueError) as e:
         raise ConfigError(
             f"MySQL: an option in the URL is not supported by {driver.__name__}: {e}",
             "correct the URL's query parameters; mysql:// and the binary log use PyMySQL, and "
@@ -55,16 +55,18 @@ def connect(driver: Any, options: Mapping[str, Any]) -> Any:
         ) from None
 
 
+def encode_password(options: dict[str, Any]) -> None:
+    """Give the password in UTF-8, as the server's clients do. PyMySQL and asyncmy take Latin-1."""
+    if isinstance(password := options.get("password"), str):
+        options["password"] = password.encode()
+
+
 def _connect_pymysql(driver: Any, settings: dict[str, Any]) -> Any:
     if any(option in settings for option in _VERIFY_OPTIONS):
         # With these PyMySQL ignores `ssl`, into which SQLAlchemy has moved the files.
         files = settings.pop("ssl", {})
         settings |= {f"ssl_{key}": files[key] for key in ("ca", "cert", "key") if key in files}
-    if isinstance(password := settings.get("password"), str):
-        try:
-            password.encode("latin1")  # as PyMySQL does
-        except UnicodeEncodeError:
-            settings["password"] = password.encode()
+    encode_password(settings)
     # PyMySQL waits for the greeting as long as for a query, and has no setter for that limit.
     connection = _sharing_tls_context(driver.Connection)(
         **{**settings, "read_timeout": settings["connect_timeout"]}

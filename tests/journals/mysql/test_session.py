@@ -1,12 +1,15 @@
 """Connection URLs and the handling of server errors."""
 
+import asyncio
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
 
 import pytest
 
 from bridge.drivers.failures import DeadlockError
 from bridge.errors import ConfigError, SetupError, UnavailableError
 from bridge.journals.mysql.db.session import LockWaitError, connect
+from bridge.projections import SqlStore
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
 from tests.waiting import wait_until
@@ -40,7 +43,27 @@ def test_any_password_works_and_no_error_shows_it(mysql: MysqlServer, mysql_url:
         assert "sesame" not in refusal
         assert "correct the database" in _refused(f"mysql://root@127.0.0.1:{mysql.port}/nowhere")
         assert "not installed" in _refused(f"mariadb+mariadbconnector://root@{place}")
-        assert "query parameters" in _refused(f"mysql://root@{place}?no_such_option=1")
+        for option in ("no_such_option=1", "compress=true", "ssl=true"):
+            assert "query parameters" in _refused(f"mysql://root@{place}?{option}")
+    finally:
+        mysql.run("DROP USER %s", name)
+
+
+@pytest.mark.parametrize("password", ["grün", "9 €"])
+def test_a_password_is_sent_in_utf_8(mysql: MysqlServer, mysql_url: str, password: str) -> None:
+    name = database_of(mysql_url)
+    url = f"mysql://{name}:{quote(password)}@127.0.0.1:{mysql.port}/{name}"
+
+    async def offsets():
+        async with SqlStore(url) as store:
+            return await store.stored("totals")
+
+    mysql.run("CREATE USER %s IDENTIFIED BY %s", name, password)
+    mysql.run(f"GRANT ALL ON `{name}`.* TO `{name}`")
+    try:
+        with connect(url, "testing") as session:
+            assert session.value("SELECT DATABASE()") == name
+        assert asyncio.run(offsets()) == {}
     finally:
         mysql.run("DROP USER %s", name)
 
