@@ -1,6 +1,7 @@
 """One journal as the commands see it: its configuration, its database and its state in Kafka."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property
 
 from bridge.config import Config, Journal
@@ -8,6 +9,8 @@ from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import RowEncoder
 from bridge.envelope.topic_names import TopicNames
+from bridge.errors import SetupError
+from bridge.journals.ports.findings import Finding, Outdated, refuse
 from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader, PageLimits
@@ -143,6 +146,15 @@ class JournalContext:
 
     def open_installer(self) -> Installer:
         return open_installer(self.config, self.name)
+
+    def require_current_format(self) -> None:
+        """Raise `SetupError` if `bridge init` has yet to migrate the trigger and its tables."""
+        if self.journal.install is None:
+            return
+        findings: Sequence[Finding] = ()
+        with suppress(SetupError):  # the caller's own queries report what they lack
+            findings = self.open_installer().inspect().findings
+        refuse(found for found in findings if isinstance(found, Outdated))
 
     def open_health(self, heads: HeadsView | None = None) -> JournalHealth:
         return open_health(self.config, self.name, heads)

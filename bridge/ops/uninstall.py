@@ -74,6 +74,8 @@ def uninstall_journal(
         SetupError: without `drop_events`, an event may be lost, or an outbox row unpublished.
     """
     context = JournalContext(config, name)
+    if not drop_events:  # else nothing depends on what the copy table holds
+        context.require_current_format()
     installer = context.open_installer()
     before = installer.objects()
     has_binlog = context.journal.ordering == "binlog" and "table bridge_before" in before

@@ -64,10 +64,12 @@ def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(
         db.executescript(_recorded(version, "sql", app))
 
         if version < 4:
-            refused = bridge.end_of_run("relay", "--until-caught-up")
-            assert (refused.code, published()) == (3, ["a/1", "a/2"])
-            assert "the format of an earlier release" in refused.err
-            assert "run `bridge init`" in refused.err
+            for command in ("relay --until-caught-up", "status", "verify", "uninstall"):
+                refused = bridge.end_of_run(*command.split())
+                assert refused.code == 3, refused
+                assert "the format of an earlier release" in refused.out + refused.err
+                assert "run `bridge init`" in refused.out + refused.err
+            assert published() == ["a/1", "a/2"]
             bridge.call("init")
         assert "bridge init" not in bridge.call("check", "--connect")
         bridge.call("relay", "--until-caught-up")

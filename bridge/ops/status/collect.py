@@ -184,6 +184,7 @@ class _Collector:
         )
         with closing(open_journal_health(self._context)) as health:
             try:
+                self._context.require_current_format()
                 self._query_identity(health, status)
                 self._query_journal(health, found.cursor if found else None, status)
             except BridgeError as e:

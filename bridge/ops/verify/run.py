@@ -116,6 +116,7 @@ def verify(
         BridgeError: the database or the brokers cannot be read.
     """
     context = JournalContext(config, journal, brokers or brokers_of(config))
+    context.require_current_format()
     captured = capture_offsets(context)
     buckets = bucket_count(sample, captured.partitions.values())
     report = Report(journal, buckets=buckets, keys_only=keys_only)

@@ -83,6 +83,8 @@ class VerifyWatcher:
             BridgeError: the database or the brokers cannot be read. The next round covers this
                 one's events.
         """
+        if not self._rounds:
+            self._context.require_current_format()
         # First, so that the records of these events lie below the captured offsets.
         purged = purged_keys(self._context.config, self._context.name)
         captured = capture_offsets(self._context)

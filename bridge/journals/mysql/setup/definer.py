@@ -40,7 +40,7 @@ class Definer:
         self._session = session
         self._table = table
         self._user = str(session.value("SELECT CURRENT_USER()"))
-        self._accounts = sorted({trigger.definer for trigger in triggers.installed.values()})
+        self._accounts = sorted({trigger.definer for trigger in triggers.installed.values()} - {""})
         uses = [
             *self._table_uses(),
             *(_sql("may_trigger", trigger=trigger) for trigger in table.triggers),

@@ -28,7 +28,7 @@ INSTALLED_TIME = "installed_time"
 class Installed(NamedTuple):
     """A trigger as the catalog has it; `created` is in seconds since 1970.
 
-    MariaDB lists a trigger to any writer, but with an empty `body`.
+    MariaDB lists a trigger to any writer, but without its `body` and `definer`.
     """
 
     table: str
@@ -54,7 +54,7 @@ class Triggers:
         params = {"triggers": list(table.triggers)}
         found = session.rows(load("trigger", "installed"), params) if table.triggers else ()
         self.installed = {
-            name: Installed(on_table, str(created), str(body or ""), str(definer))
+            name: Installed(on_table, str(created), str(body or ""), str(definer or ""))
             for name, on_table, created, body, definer in found
         }
         has_state = engine_of(session, STATE_TABLE) is not None
