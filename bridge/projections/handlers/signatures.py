@@ -47,12 +47,15 @@ def is_generator(function: _Function) -> bool:
 def resolved(annotation: object, function: _Function) -> object:
     """Return an annotation of a function as an object, without `Annotated` and `| None`.
 
-    A string is evaluated with the names of the function's module.
+    A string is evaluated with the names of the function's module, except those that an enclosing
+    function defines anew: their values are out of reach, and the module's would be others.
 
     Raises:
         Exception: the annotation is a string, and evaluating it raised this.
     """
-    names = {**_FOR_TYPE_CHECKING, **getattr(_innermost(function), "__globals__", {})}
+    inner = _innermost(function)
+    module, hidden = getattr(inner, "__globals__", {}), _enclosing_names(inner)
+    names = _FOR_TYPE_CHECKING | {name: module[name] for name in module.keys() - hidden}
     for _ in range(2):  # `from __future__ import annotations` quotes a quoted annotation again
         if isinstance(annotation, str):
             annotation = eval(annotation, names)  # as `typing.get_type_hints` does
@@ -76,3 +79,14 @@ def _innermost(function: _Function) -> object:
     while isinstance(function := inspect.unwrap(function), partial):
         function = function.func
     return function if inspect.isroutine(function) else inspect.unwrap(type(function).__call__)
+
+
+def _enclosing_names(function: object) -> set[str]:
+    """Return the local names of the module's function or method that has defined this one."""
+    path, is_nested, _ = getattr(function, "__qualname__", "").partition(".<locals>.")
+    first, *members = path.split(".")
+    outer = getattr(function, "__globals__", {}).get(first) if is_nested else None
+    for member in members:
+        outer = getattr(outer, member, None)
+    code = getattr(outer and inspect.unwrap(outer), "__code__", None)
+    return {*code.co_varnames, *code.co_cellvars} if code else set()

@@ -136,6 +136,17 @@ def test_a_string_annotation_that_names_a_local_class_is_refused():
     assert "its class at module level" in raised.value.hint
 
 
+def test_a_local_class_is_not_taken_for_the_modules_class_of_its_name():
+    class Line(BaseModel):
+        count: str
+
+    def local(payload: Line):
+        return payload
+
+    with pytest.raises(ConfigError, match="name 'Line' is not defined"):
+        Dispatcher().on(local)
+
+
 def test_defaults_and_bound_arguments_are_kept():
     handler, calls = Dispatcher(), []
 
