@@ -143,6 +143,12 @@ def _compose(source: Source, content: bytes | str) -> list[Node]:
         what = f"not YAML: unreadable character at offset {error.position}; save the file as UTF-8"
         source.problems.append(Problem(what, origin=source.name))
         return []
+    except LimitError:
+        raise
+    except (AssertionError, OverflowError, ValueError):  # ruamel has no error of its own for these
+        what = r"not YAML: a %YAML directive or a \U escape is out of range"
+        source.problems.append(Problem(what, origin=source.name))
+        return []
     budget = Budget(" with its aliases expanded")
     for root in roots:
         check_tree(root, _content, budget)

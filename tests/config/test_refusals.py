@@ -290,3 +290,9 @@ def test_all_problems_are_reported_together(tmp_path: Path) -> None:
         load_text(tmp_path, text, {"BRIDGE_NOPE": "1", "BRIDGE_TOPICS__PARTITIONS": "0"})
     keys = ["app", "journals.orders.layout", "relay.a", "BRIDGE_NOPE", "topics.partitions"]
     assert all(key in str(caught.value) for key in keys)
+
+
+@pytest.mark.parametrize("text", ["%YAML 1.3\n---\napp: shop", r'app: "\UFFFFFFFF"'])
+def test_a_directive_or_an_escape_out_of_range_is_refused(tmp_path, text):
+    with pytest.raises(ConfigError, match=r"not YAML: .* out of range"):
+        load_text(tmp_path, text)

@@ -401,10 +401,11 @@ def test_a_database_that_cannot_be_read_is_reported(importer, database_url, kafk
     "text",
     [
         "connector.class=x\r\nname = Zürich\r\nport: 0\\\r\n  123\r\n",
+        "name Zürich\rconnector.class x\rport 0123\r",
         "connector.class: x\r\nname: Zürich\r\nport: 0123\r\nempty:\r\n---\r\n",
         '{"connector.class": "x", "name": "Zürich", "port": "0123"}',
     ],
-    ids=["properties", "yaml", "json"],
+    ids=["properties", "properties with spaces", "yaml", "json"],
 )
 def test_each_format_is_read_in_each_encoding(text, encoding):
     options = read_options(io.BytesIO(text.encode(encoding)), None)

@@ -17,7 +17,9 @@ _HINT: Final = (
     "pass the response of GET /connectors/NAME, a KafkaConnector resource, or a .properties file"
 )
 _CLASS_OPTIONS: Final = ("connector.class", "debezium.source.connector.class")
-_IS_PROPERTIES: Final = re.compile(r"^[ \t]*(debezium\.source\.)?connector\.class[ \t]*=", re.M)
+_IS_PROPERTIES: Final = re.compile(
+    r"(^|[\r\n])[ \t]*(debezium\.source\.)?connector\.class([ \t]*=|[ \t]+\w)"
+)
 
 
 def read_options(file: BinaryIO, name: str | None) -> dict[str, str]:
