@@ -9,6 +9,7 @@ from bridge.journals.postgres.db.outbox_table import PostgresOutboxTable
 from bridge.journals.postgres.polling import repeated_rows
 from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading
+from tests.journals.outbox_trigger import assert_outdated
 from tests.journals.postgres.application import DEBEZIUM, Application, MakeApplication, payloads
 
 PLAIN = DEBEZIUM.partition("\n  PARTITION BY")[0]
@@ -105,15 +106,17 @@ def test_writers_go_on_without_the_purged_keys_or_a_column(application: MakeAppl
     assert len(app.run("DELETE FROM outbox RETURNING id")) == 2
 
 
-def test_the_clean_up_needs_a_trigger_that_notes_repeats(application: MakeApplication) -> None:
+def test_a_trigger_that_notes_no_repeats_is_refused_until_init(
+    application: MakeApplication,
+) -> None:
     app = application(DEBEZIUM, "debezium-outbox", "outbox")
     app.init()
     app.run(
         f"UPDATE {app.installer().own_schema()}.bridge_state"
         " SET value = jsonb_set(value::jsonb, '{format}', '3')::text WHERE key = 'format'"
     )
-    assert (app.findings("error"), "without a report" in app.findings("warning")) == ("", True)
+    assert_outdated(app)
     app.table = replace(app.table, delete_after_ms=0)
-    assert "would delete that row" in app.findings("error")
+    assert_outdated(app)
     app.init()
-    assert "without a report" not in app.findings("error") + app.findings("warning")
+    assert app.findings("error") == ""
