@@ -3,9 +3,9 @@
 Such a receipt holds the hour in which its row was read from the log. It was written only by a relay
 without a tag filter, so it proves the row's records, unless the event was parked or discarded.
 
-The clean-up takes no number up to `FilterHistory.unknown_until` for proof, and that includes every
-hour. So each such receipt gets the number of the log's first event, and the limit is lowered to the
-number before it. That proves no other row: format 4 has recorded no number of a log's event.
+The clean-up takes no hour for proof, and no number up to `FilterHistory.unknown_until`. So each
+such receipt gets the number of the log's first event, and that limit is lowered to the number
+before it. That proves no other row: format 4 has recorded no number of a log's event.
 """
 
 from collections.abc import Callable, Collection, Sequence

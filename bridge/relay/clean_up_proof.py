@@ -29,6 +29,9 @@ __all__ = ["FilterRecorder", "ProofReader", "add_verified", "can_be_cleaned", "r
 _VERIFIED_KEY = "verified_numbers"
 _ALL_TAGS = TagFilter(include=("*",))
 
+_LOWEST_RECEIPT = 10**9
+"""A log's numbers are times since 1970, in seconds or microseconds. A lower one proves nothing."""
+
 
 def can_be_cleaned(journal: Journal) -> bool:
     """Return whether a journal could have ``delete_after_ms``, now or later."""
@@ -143,7 +146,8 @@ class ProofReader:
         for persistence_id, number in progress.discarded:
             discarded[persistence_id].add(number)
         is_outbox_from_log = self._config.journals[self._name].is_outbox_from_log
-        passed = range(last_number(cursor.origin), last_number(cursor.position) + 1)
+        lowest = max(last_number(cursor.origin), _LOWEST_RECEIPT)
+        passed = range(lowest, last_number(cursor.position) + 1)
         return cursor, DeletionProof(
             [first, *filter(None, others)],
             passed if is_outbox_from_log else None,

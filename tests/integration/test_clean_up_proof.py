@@ -288,3 +288,15 @@ def test_kept_rows_are_still_deleted_after_the_steps_for_a_lost_slot(on_postgres
     outbox.sql("UPDATE outbox SET created_at = '2020-01-01'")
     assert left_by_clean_up(outbox) == []
     assert outbox.consumed() == outbox.written
+
+
+def test_a_receipt_with_a_number_that_no_event_has_is_no_proof(outbox):
+    outbox.configure_for(log=True)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.drain()
+    outbox.configure_for(log=True, delete_after_ms=0)
+    with table_of(outbox) as table:
+        [row] = table.old_rows(10)
+        table.add_receipts([(500_000, row.key)])
+    assert left_by_clean_up(outbox) == ["a"]
