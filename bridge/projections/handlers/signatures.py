@@ -48,7 +48,7 @@ def resolved(annotation: object, function: _Function) -> object:
     """Return an annotation of a function as an object, without `Annotated` and `| None`.
 
     A string is evaluated with the names of the function's module, except those that an enclosing
-    function defines anew: their values are out of reach, and the module's would be others.
+    function also defines: its own values cannot be reached, and the module's would be wrong.
 
     Raises:
         Exception: the annotation is a string, and evaluating it raised this.
