@@ -160,7 +160,9 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
         click.echo(f"projection {loaded.name}: {_describe(found[0])}")
         confirm(yes=yes)
         skipped = await repairs.skip(found[0], note)
-        click.echo("skipped: start the projection" if skipped else "it has been passed meanwhile")
+        click.echo(
+            "skipped: the workers go on after it" if skipped else "it has been passed meanwhile"
+        )
 
     repair(target, run)
 

@@ -21,7 +21,7 @@ __all__ = ["Projection"]
 
 
 class _Options(TypedDict, total=False):
-    on_error: Literal["stop", "dead_letter"]
+    on_error: Literal["retry", "stop", "dead_letter"]
     on_reset: Callable[[Any], object] | None
     on_failure: Callable[[Exception, Event | None], object] | None
     timeout_s: float | None
@@ -52,8 +52,10 @@ class Projection(ProjectionSpec):
         batch_max_records: the most events in one transaction.
         batch_handler: instead of `handler`; gets a list of events of one partition, in order. If it
             fails, the list is halved until the event at fault is found.
-        on_error: what follows an event's last attempt: ``stop``, or ``dead_letter`` to store it and
-            its entity's later events in the read model's database, and go on with other entities.
+        on_error: what follows an event's last attempt. With ``retry`` it blocks its partition, and
+            is tried until it is applied or skipped. ``stop`` ends the projection. ``dead_letter``
+            stores it and its entity's later events in the read model's database, and goes on with
+            other entities.
         on_reset: `on_reset(tx)` empties the read model, in the transaction of a reset.
         on_failure: `on_failure(error, event)`, async or plain, gets the exception of each failed
             attempt, for an error tracker. `event` is None if no single event is at fault.

@@ -105,6 +105,12 @@ class Repairs:
 
     async def skip(self, failure: PartitionFailure, note: str) -> bool:
         """Move the offset past a failed record. Return False if it is no longer the next one."""
+        for _ in range(_MAX_CONFLICTS):
+            with suppress(ClaimLostError, ConflictError):  # a worker has taken the partition back
+                return await self._skip(failure, note)
+        raise self._busy()
+
+    async def _skip(self, failure: PartitionFailure, note: str) -> bool:
         stored = (await self._store.stored(self._name)).get(failure.key[1:])
         if stored is None:
             return False
@@ -114,15 +120,8 @@ class Repairs:
         event, (_, topic, partition) = failure.event, failure.key
         name = (event.key.entity.decode(), event.sequence_nr) if event else (None, None)
         audit = self._audit("skip", (topic, partition, failure.offset), name, note)
-        try:
-            async with self._store.advance(
-                claim, failure.offset + 1, [event] if event else []
-            ) as tx:
-                await self.control.add_skipped(tx, self._name, audit)
-        except ClaimLostError:
-            raise UnavailableError(
-                f"projection {self._name}: a worker has taken the partition back", "run this again"
-            ) from None
+        async with self._store.advance(claim, failure.offset + 1, [event] if event else []) as tx:
+            await self.control.add_skipped(tx, self._name, audit)
         return True
 
     async def retry(self, entity: EntityKey) -> RetryResult:

@@ -9,6 +9,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.errors import BridgeError
 from bridge.logs import get_logger
 from bridge.projections.running import ProjectionHealth
+from bridge.projections.worker.blocked import BlockedError
 from bridge.projections.worker.loop import Worker
 
 __all__ = ["RestartingWorker"]
@@ -70,9 +71,13 @@ class RestartingWorker:
     async def caught_up(self) -> bool:
         while not self._stopped.is_set():
             worker = self._worker
-            with suppress(BridgeError):  # the worker reports it
+            try:
                 if await worker.caught_up():
                     return True
+            except BlockedError:
+                raise
+            except BridgeError:
+                pass  # the worker reports it
             if worker is self._worker and not self._stopped.is_set():
                 self._replaced.clear()
                 with suppress(TimeoutError):
@@ -81,6 +86,6 @@ class RestartingWorker:
 
     async def _forget_error_when_proven(self) -> None:
         if self._error is not None:
-            with suppress(TimeoutError):
+            with suppress(TimeoutError, BlockedError):  # the worker's own health names the event
                 await asyncio.wait_for(self.caught_up(), _PROVEN_S)
             self._error, self._failures = None, 0

@@ -21,9 +21,9 @@ class ProjectionHealth:
     """The state of a running projection, for an application's own probes.
 
     Attributes:
-        state: ``unavailable`` while it retries a server, its handler hangs or its workers use
-            different databases, and ``restarting`` from a failure until a later worker has caught
-            up or has run for a minute.
+        state: ``unavailable`` while it retries a server or a failing event, its handler hangs or
+            its workers use different databases, and ``restarting`` from a failure until a later
+            worker has caught up or has run for a minute.
         error: the cause of these two states.
         restarts: how often it has been restarted.
     """
@@ -79,6 +79,10 @@ class Running:
         """Wait until all events committed before this call are applied.
 
         Also returns if the projection is stopped first, and raises its error if it fails.
+
+        Raises:
+            OperatorError: one of the events has used up its attempts, in any worker, and has failed
+                during this call. The projection goes on trying it.
         """
         waiting = asyncio.create_task(self._worker.caught_up())
         try:

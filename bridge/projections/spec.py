@@ -40,7 +40,7 @@ class ProjectionSpec:
     batch_max_records: int = 500
     _: KW_ONLY
     batch_handler: Callable[..., Any] | None = None
-    on_error: Literal["stop", "dead_letter"] = "stop"
+    on_error: Literal["retry", "stop", "dead_letter"] = "retry"
     on_reset: Callable[[Any], object] | None = None
     on_failure: Callable[[BaseException, Event | None], object] | None = None
     timeout_s: float | None = NOT_GIVEN
@@ -66,8 +66,8 @@ class ProjectionSpec:
             raise ConfigError(f"{where}: attempts, batch_max_records and concurrency are 1 or more")
         if self.timeout_s is not None and not self.timeout_s > 0:
             raise ConfigError(f"{where}: timeout_s is not above 0", "None sets no limit")
-        if self.on_error not in {"stop", "dead_letter"}:
-            raise ConfigError(f"{where}: unknown on_error", "choose stop or dead_letter")
+        if self.on_error not in {"retry", "stop", "dead_letter"}:
+            raise ConfigError(f"{where}: unknown on_error", "choose retry, stop or dead_letter")
         if self.store is _NO_STORE:
             raise ConfigError(f"{where}: no store", "give store=SqlStore(…)")
         self._check_functions(where)

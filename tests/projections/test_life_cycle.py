@@ -4,11 +4,13 @@ import asyncio
 import itertools
 import sys
 from contextlib import closing, nullcontext
+from dataclasses import replace
 
 import psycopg
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from ruamel.yaml import YAML
+from sqlalchemy.exc import ProgrammingError
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.murmur2 import partition_of
@@ -40,7 +42,8 @@ def projection(tags=("orders",), **options):
     store = SqlStore({url!r})
     return Projection("totals", tags, apply, store, attempts=1, on_reset=empty, **options)
 
-stops, goes_on, other_tags = projection(), projection(on_error="dead_letter"), projection(["red"])
+stops, goes_on = projection(on_error="stop"), projection(on_error="dead_letter")
+blocks, other_tags = projection(), projection(["red"])
 """
 
 
@@ -93,6 +96,65 @@ def test_status_shows_the_error_and_skip_passes_it(run, shop, model):
     assert model.applied() == [*numbers("anna", 1, 2), ("anna", 4), *numbers("bert", 1, 2)]
     (audit,) = run("dlq list", "stops", "--json").json["skipped"]
     assert (audit["sequence_nr"], audit["note"], "@" in audit["by"]) == (3, "refunded", True)
+
+
+@pytest.mark.parametrize("remedy", ["repair", "skip"])
+def test_a_failing_event_blocks_until_it_is_applied_or_skipped(run, shop, model, remedy):
+    async def play():
+        async with run.load("blocks").running(shop.config, restart=remedy == "skip") as running:
+            with pytest.raises(OperatorError, match="event 'anna'/3") as caught:
+                await running.until_caught_up()
+            assert isinstance(caught.value.__cause__, ProgrammingError)
+
+            async def error():
+                return running.health.error
+
+            blocked = await soon(error, "the worker is not ready")
+            assert "'anna'/3" in blocked.what
+            assert "SQLSTATE 42P01" in blocked.what
+            assert (running.health.ready, running.health.restarts) == (False, 0)
+            if remedy == "skip":
+                assert (await asyncio.to_thread(run, "skip", "stops", "--yes")).code == 0
+            else:
+                run.bad.write_text("")
+            await running.until_caught_up()
+            assert running.health.ready
+
+    asyncio.run(asyncio.wait_for(play(), 60))
+    assert len(model.applied()) == (5 if remedy == "skip" else 6)
+
+
+def test_a_record_that_is_no_event_blocks_until_it_is_skipped(run, shop, model):
+    shop.publish_raw("orders", b"key", b"value")
+
+    async def play():
+        async with run.load("goes_on").running(shop.config) as running:
+            with pytest.raises(OperatorError, match="not an event"):
+                await running.until_caught_up()
+            assert (await asyncio.to_thread(run, "skip", "stops", "--yes")).code == 0
+            await running.until_caught_up()
+
+            async def is_ready():
+                return running.health.ready
+
+            await soon(is_ready, "the worker is ready")
+
+    asyncio.run(asyncio.wait_for(play(), 60))
+    assert len(model.applied()) == 4
+
+
+def test_waiting_ends_if_another_worker_is_blocked(run, shop, model):
+    # Of two workers only one gets the topic's single partition.
+    one, other = (replace(run.load("blocks"), store=SqlStore(model.url)) for _ in range(2))
+
+    async def play():
+        async with one.running(shop.config) as first, other.running(shop.config) as second:
+            waits = (first.until_caught_up(), second.until_caught_up())
+            return await asyncio.gather(*waits, return_exceptions=True)
+
+    for error in asyncio.run(asyncio.wait_for(play(), 60)):
+        assert "event 'anna'/3" in error.what
+        assert error.exit_code == 6
 
 
 def test_dead_letters_are_listed_retried_and_discarded(run, shop, model):

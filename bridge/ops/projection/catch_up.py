@@ -8,6 +8,7 @@ from bridge.errors import OperatorError
 from bridge.ops.projection.status import error_line, projection_status
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.worker.blocked import KEEPS_FAILING
 
 __all__ = ["CatchUp"]
 
@@ -40,7 +41,7 @@ class CatchUp:
         """Return the offsets that remain.
 
         Raises:
-            OperatorError: an event blocks a partition, and no worker tries it any more.
+            OperatorError: an event blocks a partition, and keeps failing or has no worker.
         """
         status = await projection_status(self._projection, self._config)
         lag = status["rebuild"]["events_left"] if status["rebuild"] else 0
@@ -55,6 +56,13 @@ class CatchUp:
                 if self._named.get(name) != error["offset"]:
                     self._named[name] = error["offset"]
                     self._say(line)
+                if error["message"].endswith(KEEPS_FAILING):
+                    raise OperatorError(
+                        f"projection {self._projection.name}: {line}",
+                        "the read model is incomplete: remove the cause, or run `bridge projection "
+                        "skip`; running workers then go on",
+                        code="projection-handler",
+                    )
                 if not partition["owner"]:
                     abandoned = line
         self._abandoned = self._abandoned + 1 if abandoned else 0

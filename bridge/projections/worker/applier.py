@@ -76,6 +76,7 @@ class Applier:
         is_releasing: whether partitions are being revoked.
         is_relayed: see `BatchBuilder`.
         has_peers: whether other workers own partitions.
+        may_block: see `FailurePolicy`.
 
     Attributes:
         fetch_records: how many records to fetch next.
@@ -93,6 +94,8 @@ class Applier:
         is_releasing: Callable[[], bool] = _never,
         is_relayed: Callable[[str], bool] = lambda _: False,
         has_peers: Callable[[], bool] = _never,
+        *,
+        may_block: bool = False,
     ) -> None:
         self._slow_s = slow_s(projection.timeout_s)
         self._slow: BridgeError | None = None
@@ -116,12 +119,12 @@ class Applier:
         self.stop_waiting = self._turns.stop_waiting
         self._started_s = 0.0
         self._have_partitions_moved = False
-        self._failures = FailurePolicy(projection, RETRY_PAUSE)
+        self._failures = FailurePolicy(projection, RETRY_PAUSE, may_block=may_block)
         self._sizer = BatchSizer(projection.batch_max_records, projection.concurrency)
 
     @property
     def error(self) -> BridgeError | None:
-        """What a partition waits for: a server, or a handler that is slow."""
+        """What a partition waits for: a server, a handler that is slow, or a failing event."""
         errors = (retries.error for retries in self._failures.retries.values())
         return self._slow or next(filter(None, errors), None)
 
@@ -140,7 +143,18 @@ class Applier:
         """Call this when partitions may have gone to other workers; `apply` then ends."""
         self._have_partitions_moved = True
         for retries in self._failures.retries.values():
-            retries.error = None
+            retries.error = retries.blocked = None
+
+    def claimed(self, claim: PartitionOwnership) -> None:
+        """Call this with each new claim: the event that blocked its partition may be passed."""
+        retries = self._failures.retries[claim.key]
+        retries.found_at(claim.next_offset)
+        if retries.overtime and not retries.error:  # after a rebalance; find out at once
+            retries.resume_s = 0.0
+
+    def block_in(self, key: PartitionKey) -> BridgeError | None:
+        """Return the error of an event that has used up its attempts, with its exception."""
+        return self._failures.retries[key].blocked
 
     async def apply(
         self, claim: PartitionOwnership, records: Sequence[InboundRecord]
@@ -151,7 +165,8 @@ class Applier:
             The advanced claim; None if it was lost or revoked.
 
         Raises:
-            OperatorError: an event has used up its attempts. All earlier events are applied.
+            OperatorError: an event has used up its attempts, and may not block. All earlier events
+                are applied.
             BridgeError: the read model or the schema registry has failed.
         """
         self._have_partitions_moved = False
@@ -196,7 +211,9 @@ class Applier:
         except (ClaimLostError, BatchInterruptedError):
             return None
         self._observer.committed((), 0.0)
-        self._failures.retries[claim.key].error = None  # an operator may have skipped the event
+        retries = self._failures.retries[claim.key]
+        if not (retries.failed and retries.failed.blocks(to)):  # else only markers before it
+            retries.passed(to)
         return replace(claim, next_offset=to)
 
     def _pause_for_former_owner(self, claim: PartitionOwnership) -> bool:

@@ -1,4 +1,4 @@
-"""Decide what follows a failed batch: a repetition, a pause, a dead letter or a stop."""
+"""Decide what follows a failed batch: a repetition, a pause, a dead letter, a block or a stop."""
 
 import asyncio
 from collections import defaultdict
@@ -22,6 +22,7 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import FormerOwnerError, is_conflict, is_outage, is_transient
 from bridge.projections.stores.control import PartitionFailure
 from bridge.projections.worker.batches import BatchItem, log_fields
+from bridge.projections.worker.blocked import KEEPS_FAILING, BlockedError, blocked_error
 
 __all__ = ["Failure", "FailurePolicy", "Retries", "now_s"]
 
@@ -31,6 +32,8 @@ _PROMPT_REPEATS: Final = 3
 """So many conflicts in a row are repeated at once. After that the database counts as busy."""
 
 _HOOK_S: Final = 10.0
+
+_OVERTIME_PAUSE: Final = Backoff(first_ms=1_000, max_ms=5_000)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +63,9 @@ class Retries:
         next_size: that of the next batch; 0 leaves it open.
         resume_s: when the next batch may begin.
         error: why it waits, if that makes the projection unready.
+        failed: the partition's next record, if that has failed.
+        overtime: how often that record has failed with no attempt left.
+        blocked: the last of those failures.
     """
 
     attempts: RetryPolicy
@@ -70,12 +76,22 @@ class Retries:
     next_size: int = 0
     resume_s: float = 0.0
     error: BridgeError | None = None
+    failed: PartitionFailure | None = None
+    overtime: int = 0
+    blocked: BlockedError | None = None
 
     def passed(self, next_offset: int) -> None:
         """Note that the partition's offset has moved."""
         self.error, self.conflicts, self.busy = None, 0, 0
+        self.failed, self.overtime, self.blocked = None, 0, None
         if self.given_up and self.given_up[0] < next_offset:
             self.given_up = None
+
+    def found_at(self, next_offset: int) -> None:
+        """Note the stored offset, which a skip, a reset or another worker may have moved."""
+        if self.failed and not self.failed.blocks(next_offset):
+            self.passed(next_offset)
+            self.resume_s = 0.0
 
 
 class FailurePolicy:
@@ -83,9 +99,11 @@ class FailurePolicy:
 
     Args:
         pause: between two tries.
+        may_block: whether an event is tried beyond its attempts, unless `on_error` is ``stop``.
     """
 
-    def __init__(self, projection: ProjectionSpec, pause: Backoff) -> None:
+    def __init__(self, projection: ProjectionSpec, pause: Backoff, *, may_block: bool) -> None:
+        self._may_block = may_block and projection.on_error != "stop"
         self._projection = projection
         self._store = projection.store
         self._pause = pause
@@ -103,7 +121,7 @@ class FailurePolicy:
         """Update a partition's `Retries`, after a batch that applied its first `applied` records.
 
         Raises:
-            OperatorError: an event has used up its attempts.
+            OperatorError: an event has used up its attempts, and may not block.
         """
         retries, record = self.retries[claim.key], chunk[failure.index or 0]
         if isinstance(failure.error, FormerOwnerError):
@@ -150,35 +168,55 @@ class FailurePolicy:
         self, claim: PartitionOwnership, record: InboundRecord, applied: int, failure: Failure
     ) -> None:
         key, retries, cause = claim.key, self.retries[claim.key], cause_of(failure.error)
-        _log.warning("event_failed", error=cause, failed=_name(record), **log_fields(key, record))
-        is_next = await self._isolate(claim, record, applied, failure)
-        if isinstance(failure.error, SystemExit):  # it may come from a signal handler
-            raise self._attempts_exhausted(record, failure) from failure.error
+        name = _name(record)
+        _log.warning("event_failed", error=cause, failed=name, **log_fields(key, record))
         delay_ms = retries.attempts.failed(key.topic, key.partition, record.offset)
+        is_exit = isinstance(failure.error, SystemExit)  # it may come from a signal handler
+        is_letter = self._projection.on_error == "dead_letter" and failure.item is not None
+        would_block = self._may_block and not is_letter and not is_exit
+        remark = ""
+        if would_block and delay_ms is None:
+            remark, retries.blocked = KEEPS_FAILING, blocked_error(key, record.offset, name, cause)
+            retries.blocked.__cause__ = failure.error
+        is_next = await self._isolate(claim, record, applied, failure, remark)
+        if is_exit:
+            raise self._attempts_exhausted(record, failure) from failure.error
         if not is_next:
             return
         if delay_ms is not None:
             retries.resume_s = now_s() + delay_ms / 1000
-        elif self._projection.on_error == "dead_letter" and failure.item:
+            if would_block and not isinstance(failure.error, HandlerTimeoutError):
+                what, hint = f"applying {name}: {cause}", "the event is tried again"
+                retries.error = UnavailableError(what, hint, code="handler-unavailable")
+        elif is_letter:
             retries.given_up = (record.offset, cause)
             retries.attempts = RetryPolicy(self._projection.attempts, self._pause)
+        elif would_block:
+            retries.error, retries.overtime = retries.blocked, retries.overtime + 1
+            retries.resume_s = now_s() + _OVERTIME_PAUSE.delay_ms(retries.overtime) / 1000
         else:
             raise self._attempts_exhausted(record, failure) from failure.error
 
     async def _isolate(
-        self, claim: PartitionOwnership, record: InboundRecord, applied: int, failure: Failure
+        self,
+        claim: PartitionOwnership,
+        record: InboundRecord,
+        applied: int,
+        failure: Failure,
+        remark: str = "",
     ) -> bool:
         """Have the records before a failed one applied, and then that one alone.
 
         Return whether it is the next. If so, it is stored for `bridge projection status` and
-        `skip`, if the database lets us.
+        `skip`, with `remark` after its error, if the database lets us.
         """
         before = (failure.index or 0) - applied
         self.retries[claim.key].next_size = before or 1
         if not before:
             at = (claim.key, record.offset, claim.next_offset)
             seen = failure.item.seen if failure.item else None
-            stored = PartitionFailure(*at, seen, cause_of(failure.error), wall_clock_ms())
+            stored = PartitionFailure(*at, seen, cause_of(failure.error) + remark, wall_clock_ms())
+            self.retries[claim.key].failed = stored
             with suppress(UnavailableError):
                 await self._store.control.report(stored)
         return not before

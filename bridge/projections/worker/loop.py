@@ -21,6 +21,7 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.control import TagTopics
 from bridge.projections.worker.applier import Applier
+from bridge.projections.worker.blocked import BlockWatch
 from bridge.projections.worker.claimer import PartitionClaimer
 from bridge.projections.worker.failures import now_s
 from bridge.projections.worker.foreign_stores import ForeignStoreWatch
@@ -80,6 +81,7 @@ class Worker:
             self._releasing.is_set,
             is_relayed,
             lambda: not self._partitions <= self.owned,
+            may_block=True,
         )
         self.blocking_call = self._applier.blocking_call
         self._foreign_stores = ForeignStoreWatch(projection, consumer)
@@ -213,7 +215,11 @@ class Worker:
         self._claims.clear()
 
     async def caught_up(self) -> bool:
-        """Wait until all events committed before this call are applied; False if stopped first."""
+        """Wait until all events committed before this call are applied; False if stopped first.
+
+        Raises:
+            BlockedError: one of them keeps failing, in any worker.
+        """
         await self._ready.wait()
         if self._stopping:
             return False
@@ -221,6 +227,7 @@ class Worker:
         self._unreported = self._subscription.topics - found.keys()
         await asyncio.to_thread(self._topics.await_visible, found)
         ends = await self._claimer.ends(found.values())
+        blocks = BlockWatch(self._projection, ends)
         while True:
             async with self._querying:
                 if self._stopping:
@@ -230,6 +237,8 @@ class Worker:
                     if not await self._claimer.is_lagging(found, ends):
                         self._report_missing_topics()
                         return True
+                    if failure := await blocks.new_block():
+                        raise self._applier.block_in(failure.key) or blocks.error_of(failure)
             await asyncio.sleep(_CAUGHT_UP_PAUSE_S)
 
     async def lag(self) -> Mapping[PartitionId, int]:
@@ -347,6 +356,7 @@ class Worker:
                 if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
                     self._claims[tp] = claim
                     self._barrier.forget(tp)
+                    self._applier.claimed(claim)
                     _log.info("claimed", offset=claim.next_offset, **_where(claim))
 
     async def _apply(

@@ -400,9 +400,14 @@ def test_a_store_without_a_commit_order(site: Site, mongodb: Any, mongodb_url: s
     )
 
 
-def test_waiting_ends_at_an_event_that_has_stopped_the_workers(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("on_error", "why"),
+    [("stop", "(event 'b'/2), and has no worker"), ("retry", "it keeps failing (event 'b'/2)")],
+)
+def test_waiting_ends_at_an_event_that_has_used_up_its_attempts(
+    site: Site, monkeypatch: pytest.MonkeyPatch, on_error: str, why: str
 ) -> None:
+    site.change(on_error=on_error)
     _published(site)
     site.fails.add(("b", 2))
     lag = CatchUp.lag
@@ -418,4 +423,4 @@ def test_waiting_ends_at_an_event_that_has_stopped_the_workers(
     said = site.run("projection", "reset", TARGET, "--yes", "--wait", code=6).err
     named, error = (line for line in said.splitlines() if "is blocked by offset" in line)
     assert "ValueError" in named
-    assert "(event 'b'/2), and has no worker" in error
+    assert why in error

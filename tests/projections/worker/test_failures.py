@@ -45,7 +45,7 @@ def test_a_permanent_failure_stops_before_its_event(shop: Shop, model: ReadModel
     shop.publish(numbers("anna", 1, 10))
     handler = FlakyHandler(model, failures=100)
     with pytest.raises(OperatorError) as caught:
-        catch_up(model.projection(handler, attempts=3), shop.config)
+        catch_up(model.projection(handler, attempts=3, on_error="stop"), shop.config)
     assert handler.tries == 3
     assert model.applied() == numbers("anna", 1, 5)
     topic = shop.topic("orders")
@@ -68,7 +68,10 @@ def test_without_a_transaction_successful_events_are_not_repeated(
         seen.append(event.sequence_nr)
 
     with pytest.raises(OperatorError):
-        catch_up(model.projection(handle, delivery="at_least_once", attempts=2), shop.config)
+        catch_up(
+            model.projection(handle, delivery="at_least_once", attempts=2, on_error="stop"),
+            shop.config,
+        )
     assert seen == [1, 2, 3, 4, 5]
     assert model.offsets(shop.topic("orders")) == {0: 5}
     assert stumbling.tries == 2
