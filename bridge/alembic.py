@@ -20,7 +20,6 @@ _TABLES: Final = frozenset(
         "bridge_keys",
         "bridge_outbox",
         "bridge_projection_flushed",
-        "bridge_projection_tables",
         "bridge_purged",
         "bridge_state",
         "bridge_tags",

@@ -56,6 +56,7 @@ ENTRY_MODULES = (
     "bridge.django.management.commands.dumpdata",
     "bridge.django.migrations.0001_initial",
     "bridge.django.migrations.0002_models",
+    "bridge.django.migrations.0003_format_7",
     "bridge.django.models",
     "bridge.django.testing",
 )

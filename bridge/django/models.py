@@ -107,6 +107,7 @@ class _EventRow(_ProjectionRow):
 class ProjectionHead(_EventRow):
     pk = models.CompositePrimaryKey("projection", "topic", "source", "entity")
     seen_offset = models.BigIntegerField()
+    digests = BytesField(null=True)
 
     class Meta(_EventRow.Meta):
         db_table = "bridge_projection_heads"
@@ -115,6 +116,7 @@ class ProjectionHead(_EventRow):
 class ProjectionLateEvent(_EventRow):
     pk = models.CompositePrimaryKey("projection", "topic", "source", "entity", "sequence_nr")
     seen_offset = models.BigIntegerField()
+    digests = BytesField(null=True)
 
     class Meta(_EventRow.Meta):
         db_table = "bridge_projection_late"
@@ -148,6 +150,7 @@ class ProjectionFailure(_RecordRow):
     source = models.TextField(null=True)
     late = models.BooleanField(null=True)
     error = models.TextField()
+    digests = BytesField(null=True)
 
     class Meta(_RecordRow.Meta):
         db_table = "bridge_projection_failures"
@@ -188,6 +191,10 @@ class ProjectionTable(models.Model):
     projection = NameField()
     table_name = NameField()
     expected_rows = models.BigIntegerField(null=True)
+    kind = models.TextField(null=True)
+    has_rows = models.BooleanField(null=True)
+    storage_id = models.TextField(null=True)
+    handler = models.TextField(null=True)
 
     objects = _TableQuerySet.as_manager()
 
@@ -200,6 +207,10 @@ class ProjectionTable(models.Model):
 class ProjectionTags(models.Model):
     projection = NameField(primary_key=True)
     topics = models.TextField(null=True)
+    handler = models.TextField(null=True)
+    replaces = models.TextField(null=True)
+    lost_offsets = models.BigIntegerField(null=True)
+    retired = models.BooleanField(null=True)
 
     class Meta:
         db_table = "bridge_projection_tags"

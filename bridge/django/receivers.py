@@ -34,7 +34,7 @@ def create_tables_without_migrations(app_config: Any, using: str, **_: object) -
     if is_routed_to(using, JOURNAL):
         schema.migrate_journal(connections[using])
     if is_routed_to(using, PROJECTION):
-        for migration in ("0001", "0002"):
+        for migration in ("0001", "0002", "0003"):
             schema.migrate_projection_tables(connections[using], migration)
 
 

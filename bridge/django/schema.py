@@ -21,6 +21,7 @@ _PLACEHOLDERS: Final = {
     "table_name_key": ("TEXT", "TEXT", "VARBINARY(1024)"),
     "long_text": ("TEXT", "TEXT", "LONGTEXT"),
     "bytes": ("BYTEA", "BLOB", "LONGBLOB"),
+    "short_bytes": ("BYTEA", "BLOB", "BLOB"),
     "boolean": ("BOOLEAN", "BOOLEAN", "BOOL"),
     "partition": ("partition", "partition", "`partition`"),
     "id": (_IDENTITY, "INTEGER NOT NULL", _AUTO_INCREMENT),
@@ -51,12 +52,19 @@ def migrate_journal(connection: Any) -> None:
 
 
 def migrate_projection_tables(connection: Any, migration: str) -> None:
-    """Create the tables `bridge_projection_*` that the migration with this number defines."""
+    """Create the missing tables and columns that the migration with this number defines."""
     backend = _BACKENDS.index(dialect_url(connection).get_backend_name())
     spellings = {name: by_backend[backend] for name, by_backend in _PLACEHOLDERS.items()}
-    existing = connection.introspection.table_names()
     with connection.schema_editor() as editor:
-        for table, statements in named_statements("bridge.django", migration).items():
-            if table not in existing:
+        for name, statements in named_statements("bridge.django", migration).items():
+            if not _exists(connection, *name.split("__")):
                 for statement in statements.format_map(spellings).split(";"):
                     editor.execute(statement, None)
+
+
+def _exists(connection: Any, table: str, column: str | None = None) -> bool:
+    if column is None:
+        return table in connection.introspection.table_names()
+    with connection.cursor() as cursor:
+        cursor.execute(f"SELECT * FROM {table} WHERE 1 = 0")
+        return any(found[0] == column for found in cursor.description)

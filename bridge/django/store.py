@@ -59,6 +59,8 @@ class DjangoStore(SqlStore):
         ConfigError: Django has no such database, or bridge does not support its engine.
     """
 
+    _wants_own_schema = False  # the app's migrations and models have the tables
+
     def __init__(
         self,
         using: str = DEFAULT_DB_ALIAS,

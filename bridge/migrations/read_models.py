@@ -1,23 +1,55 @@
-"""Clear what earlier releases have left in the database of a read model.
+"""Bring what earlier releases have left in the database of a read model up to date.
 
 Only the application knows that database, so its store calls this module, and `bridge init` cannot.
 """
 
 import re
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
+from sqlalchemy import Column, Connection, MetaData, Table, inspect
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy.schema import CreateColumn
 
 from bridge.logs import get_logger
 
-__all__ = ["roll_back_prepared_batches"]
+__all__ = ["add_missing_columns", "columns_of_format_6", "roll_back_prepared_batches"]
 
 _log = get_logger("bridge.projection")
 
 _XID_OF_A_BATCH: Final = re.compile(rb"bridge-[0-9a-f]{32}")
 _UNKNOWN_XID: Final = 1397
+
+_ADDED_SINCE_FORMAT_6: Final = {
+    "bridge_projection_dead_letters": (),
+    "bridge_projection_failures": ("digests",),
+    "bridge_projection_heads": ("digests",),
+    "bridge_projection_late": ("digests",),
+    "bridge_projection_offsets": (),
+    "bridge_projection_skipped": (),
+    "bridge_projection_tags": ("handler", "replaces", "lost_offsets", "retired"),
+}
+"""The tables that every store of format 6 has, with the columns that they have gained."""
+
+
+def columns_of_format_6(table: Table) -> list[Column[Any]]:
+    """Return the columns that a reader can rely on before the migration; none of a newer table."""
+    added = _ADDED_SINCE_FORMAT_6.get(table.name)
+    return [] if added is None else [column for column in table.c if column.name not in added]
+
+
+def add_missing_columns(connection: Connection, metadata: MetaData) -> None:
+    """Migrate existing tables to format 7. Its columns are nullable, so no row is rewritten."""
+    inspector, quote = inspect(connection), connection.dialect.identifier_preparer
+    for table in metadata.tables.values():
+        schema = connection.schema_for_object(table)
+        found = {column["name"] for column in inspector.get_columns(table.name, schema)}
+        name = f"{quote.quote_schema(schema)}.{table.name}" if schema else table.name
+        for column in table.c:
+            if column.nullable and column.name not in found:
+                definition = CreateColumn(column).compile(dialect=connection.dialect)
+                connection.exec_driver_sql(f"ALTER TABLE {name} ADD COLUMN {definition}")
 
 
 async def roll_back_prepared_batches(connection: AsyncConnection) -> None:

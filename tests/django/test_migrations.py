@@ -21,7 +21,7 @@ from tests.projections.handlers.test_handlers import project
 from tests.projections.stores.databases import run_sql, sync_engine, url_of
 
 PROJECTION_TABLES = set(ProjectionTables(None).metadata.tables)
-CHECK_TABLES = {"bridge_projection_tables", "bridge_projection_flushed"}
+CHECK_TABLES = {"bridge_projection_flushed"}
 JOURNAL_TABLES = {"bridge_events", "bridge_state"}
 
 
@@ -45,6 +45,10 @@ def _schema(url):
             for table in found.get_table_names()
             if table.startswith("bridge")
         }
+
+
+def _default_schema(url):
+    return "public" if url.startswith("postgresql") else None
 
 
 def _append_and_read():
@@ -75,7 +79,7 @@ def test_the_tables_equal_those_of_init_and_a_store_and_existing_ones_are_kept(u
     for table in PROJECTION_TABLES:
         run_sql(url, f"DROP TABLE {table}")
     create_journal(url)
-    project(lambda _event, _tx: None, SqlStore(url))
+    project(lambda _event, _tx: None, SqlStore(url, schema=_default_schema(url)))
     assert _schema(url) == migrated
 
     assert _append_and_read() == ["Placed"]
@@ -92,7 +96,7 @@ def test_an_installation_migrates_in_place(url, use, origin):
     if origin == "migration 0001":
         _migrate("0001")
     create_journal(url)
-    project(lambda _event, _tx: None, SqlStore(url))
+    project(lambda _event, _tx: None, SqlStore(url, schema=_default_schema(url)))
     _append_and_read()
     tables, events = _schema(url), run_sql(url, "SELECT * FROM bridge_events")
     _migrate()
@@ -110,11 +114,6 @@ def test_the_models_have_the_columns_of_the_tables():
         for model in apps.all_models["bridge"].values()
     }
     tables = [bridge_events, *ProjectionTables(None).metadata.tables.values()]
-    assert found.pop("bridge_projection_tables") == {
-        "projection": False,
-        "table_name": False,
-        "expected_rows": True,
-    }
     assert found == {table.name: {c.name: c.nullable for c in table.c} for table in tables}
 
 

@@ -323,9 +323,9 @@ def test_the_warnings_need_no_recorded_tables(migrated, dump, origin):
         project(lambda _event, _tx: None, SqlStore(migrated))
     else:
         call_command("migrate", "bridge", "0001", verbosity=0)
+        project(apply, DjangoStore())
         sql("DROP TABLE bridge_projection_tables")
         sql("DROP TABLE bridge_projection_flushed")
-        project(apply, DjangoStore())
         old, warning = dump()
         assert warning == ""
         call_command("migrate", "bridge", verbosity=0)
@@ -350,19 +350,6 @@ def test_a_fixture_loads_quietly_if_no_projection_has_run(dump):
     assert (warning, _load(file)) == ("", "")
     project(apply, DjangoStore())
     assert applied() == [0, *ALL]
-
-
-@pytest.mark.usefixtures("migrated")
-def test_a_projection_that_cannot_read_the_tables_of_the_checks_says_so_and_runs():
-    tables = ("bridge_projection_tables", "bridge_projection_flushed")
-    for table in tables:
-        sql(f"DROP TABLE {table}")
-        sql(f"CREATE TABLE {table} (unreadable integer)")
-    with capture_logs() as logs:
-        project(apply, DjangoStore())
-    errors = {line["error"] for line in logs if line["event"] == "read_model_unchecked"}
-    assert errors == {f"table {table} cannot be read" for table in tables}
-    assert applied() == ALL
 
 
 def test_after_flush_a_projection_stops_until_a_dump_is_loaded(projected, dump):

@@ -36,8 +36,8 @@ __all__ = [
 
 _OLDEST_MAJOR = 15
 _READY_LIMIT_S = 60.0
-_JOURNALS = ("bridge_events", "events", "event_journal", "mt_events", "outbox")
-_SEARCH_PATH = ", ".join(['"$user"', "public", *(f"bridge_public_{name}" for name in _JOURNALS)])
+_OWNERS = ("bridge_events", "events", "event_journal", "mt_events", "outbox", "projections")
+_SEARCH_PATH = ", ".join(['"$user"', "public", *(f"bridge_public_{name}" for name in _OWNERS)])
 """Lets tests name bridge's tables as on other databases. Each has one journal in `public`."""
 
 

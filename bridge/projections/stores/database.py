@@ -18,7 +18,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.drivers.failures import mark_reached, was_reached
-from bridge.errors import BridgeError, ConfigError
+from bridge.errors import BridgeError, ConfigError, SetupError
 from bridge.projections.stores.base import ClaimLostError, ConflictError
 from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
@@ -91,6 +91,8 @@ class ReadModelDatabase:
         self.own_session = OwnSession(self.dialect, remembers=self._is_mysql and self._owns_engine)
         self.shared_tables = SharedTables(engine.url, self.dialect, isolation_level)
         self.max_idle_s = max_idle_s
+        self.outdated: SetupError | None = None
+        """Why the tables could not be migrated. They can then be read, but not changed."""
         self.name = engine.dialect.name
         self._isolation_level = isolation_level
         self._is_pooled: bool | None = None
@@ -98,6 +100,11 @@ class ReadModelDatabase:
         self._only_connection: AbstractAsyncContextManager[None] = nullcontext()
         if not event.contains(engine.sync_engine, "handle_error", _note_error):
             event.listen(engine.sync_engine, "handle_error", _note_error)
+
+    def move_to(self, schema: str) -> None:
+        """Use the tables in another schema. Call this before any of them is used."""
+        self.tables = ProjectionTables(schema)
+        self.dialect = type(self.dialect)(self.tables, self._engine.dialect)
 
     async def connect(self) -> None:
         """Prepare for use in this event loop; check the engine if its connections are new."""
@@ -278,6 +285,8 @@ class ReadModelDatabase:
 
         There a statement sees the work of the transactions that it has waited for.
         """
+        if self.outdated is not None:
+            raise self.outdated.detached()
         level = self._isolation_level if lock_wait_s is None else "READ COMMITTED"
         async with self._connection(level) as connection:
             guard = self.dialect.guard(connection, await _driver(connection), self.max_idle_s)

@@ -5,10 +5,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from copy import copy
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Literal, Self, get_args
 
-from sqlalchemy import URL, Connection, StaticPool, bindparam, delete, select, update
+from sqlalchemy import URL, Connection, StaticPool, Update, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import (
@@ -30,7 +30,7 @@ from bridge.projections.stores.dialects.base import HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
 from bridge.projections.stores.flush_marks import require_not_flushed
-from bridge.projections.stores.schema import ensure_tables
+from bridge.projections.stores.schema import ensure_tables, use_own_schema
 from bridge.projections.stores.sql_control import SqlControl, lock_projection
 from bridge.projections.stores.sql_locks import sql_locks
 from bridge.projections.stores.tables import ProjectionTables, matching
@@ -52,7 +52,8 @@ class SqlStore:
         database: a SQLAlchemy or libpq URL (``postgres://a,b/shop``, ``mysql://…``,
             ``sqlite:///…``), or an asyncio engine. The caller sets an engine's time-outs and
             disposes of it.
-        schema: the schema of the store's tables; None uses the connection's default.
+        schema: the schema of the store's tables. None uses the connection's default, but a new
+            store on PostgreSQL gets a schema of its own, if the role may create one.
         max_idle_s: the server aborts a handler's transaction that is idle for this long, so that a
             frozen worker cannot block a takeover.
         isolation_level: that of a handler's transaction; None keeps the engine's.
@@ -60,6 +61,8 @@ class SqlStore:
     Attributes:
         locks: set by `open`.
     """
+
+    _wants_own_schema = True
 
     def __init__(
         self,
@@ -85,9 +88,6 @@ class SqlStore:
         self._was_open = False
         self._loop: asyncio.AbstractEventLoop | None = None
         self._opening = asyncio.Lock()
-        offsets = self._tables.offsets
-        owned = ("projection", "topic", "partition", "epoch", "next_offset", "topic_id")
-        self._move = update(offsets).where(*(offsets.c[c] == bindparam(f"old_{c}") for c in owned))
 
     async def __aenter__(self) -> Self:
         await self.open()
@@ -263,6 +263,12 @@ class SqlStore:
             self._loop, self._opening = loop, asyncio.Lock()
         return self._opening
 
+    @cached_property
+    def _move(self) -> Update:
+        offsets = self._tables.offsets
+        owned = ("projection", "topic", "partition", "epoch", "next_offset", "topic_id")
+        return update(offsets).where(*(offsets.c[c] == bindparam(f"old_{c}") for c in owned))
+
     async def _connect(self) -> None:
         database = self._connected or ReadModelDatabase(
             self._given, self._tables, self._max_idle_s, self._isolation_level
@@ -270,6 +276,9 @@ class SqlStore:
         self._connected = database
         try:
             await database.connect()
+            if not self._was_open and self._wants_own_schema:
+                await use_own_schema(database)
+            self._tables = database.tables
             await ensure_tables(database, were_found=self._was_open)
             if not self._was_open:
                 async with database.transaction("opening the read model") as connection:

@@ -19,6 +19,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
 from bridge.envelope.inbound import Event
+from bridge.migrations.read_models import columns_of_format_6
 from bridge.projections.replays import REPLAY_PREFIX, plan_reset
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import (
@@ -167,7 +168,8 @@ class SqlControl:
 
     async def failures(self, projection: str) -> Sequence[PartitionFailure]:
         table = self._tables.failures
-        wanted = select(table).where(table.c.projection == projection)
+        columns = columns_of_format_6(table) if self._database.outdated else table.c
+        wanted = select(*columns).where(table.c.projection == projection)
         failures = map(_failure, await self._rows("reading the failures", wanted))
         return sorted(failures, key=lambda failure: failure.key)
 

@@ -34,6 +34,7 @@ _TEXT: Final = Text().with_variant(LONGTEXT(), *_MYSQL)
 _BYTES: Final = LargeBinary().with_variant(LONGBLOB(), *_MYSQL)
 # Bytes, because a text column may reject characters of an id or compare them as equal.
 _ENTITY: Final = LargeBinary().with_variant(VARBINARY(MYSQL_KEY_BYTES["entity"]), *_MYSQL)
+_DIGESTS: Final = LargeBinary()
 
 
 class _Utf8Bytes(TypeDecorator[str]):
@@ -47,6 +48,9 @@ class _Utf8Bytes(TypeDecorator[str]):
 
     def process_result_value(self, value: bytes | None, dialect: Dialect) -> str | None:  # noqa: ARG002
         return None if value is None else value.decode()
+
+
+_TABLE_NAME: Final = Text().with_variant(_Utf8Bytes(1024), *_MYSQL)
 
 
 class ProjectionTables:
@@ -67,7 +71,23 @@ class ProjectionTables:
             "late", Column("sequence_nr", BigInteger, primary_key=True, autoincrement=False)
         )
         self.tags = self._table(
-            "tags", _name("projection", primary_key=True), Column("topics", _TEXT)
+            "tags",
+            _name("projection", primary_key=True),
+            Column("topics", _TEXT),
+            Column("handler", Text),
+            Column("replaces", Text),
+            Column("lost_offsets", BigInteger),
+            Column("retired", Boolean),
+        )
+        self.written = self._table(
+            "tables",
+            _name("projection", primary_key=True),
+            Column("table_name", _TABLE_NAME, primary_key=True),
+            Column("expected_rows", BigInteger),
+            Column("kind", Text),
+            Column("has_rows", Boolean),
+            Column("storage_id", Text),
+            Column("handler", Text),
         )
         self.failures = self._table(
             "failures",
@@ -80,6 +100,7 @@ class ProjectionTables:
             Column("late", Boolean),
             Column("error", _TEXT, nullable=False),
             Column("at_ms", BigInteger, nullable=False),
+            Column("digests", _DIGESTS),
         )
         self.dead_letters = self._table(
             "dead_letters",
@@ -115,6 +136,7 @@ class ProjectionTables:
             sequence_nr,
             Column("partition", Integer, nullable=False),
             Column("seen_offset", BigInteger, nullable=False),
+            Column("digests", _DIGESTS),
             Index(f"bridge_projection_{name}_seen", *seen),
         )
 

@@ -29,7 +29,9 @@ from tests.projections.stores.databases import (
 _MYSQL = SERVERS[2:]
 _FIRST = IncomingEvent(ANNA, 1, False, 0)
 _FIRST_TABLES = [f"bridge_projection_{n}" for n in ("offsets", "heads", "late")]
-_NEW_TABLES = [f"bridge_projection_{n}" for n in ("tags", "failures", "dead_letters", "skipped")]
+_NEW_TABLES = [
+    f"bridge_projection_{n}" for n in ("tags", "failures", "dead_letters", "skipped", "tables")
+]
 
 
 @pytest.fixture(params=DATABASES)
@@ -187,10 +189,8 @@ def test_a_role_that_may_not_create_tables_gets_a_remedy(url: str, role: str) ->
     with pytest.raises(SetupError, match="creating the tables") as refused:
         _apply(store)
     assert refused.value.code == "database-privilege"
-    assert refused.value.hint == (
-        "start the projection once with a role that may create tables; then grant the "
-        "projection's role SELECT, INSERT, UPDATE and DELETE on all tables bridge_projection_*"
-    )
+    assert refused.value.hint.startswith("start the projection once with the role that owns")
+    assert "SELECT, INSERT, UPDATE and DELETE on all tables" in refused.value.hint
 
     assert _apply(SqlStore(url)) == 1
     with pytest.raises(SetupError, match="grant the projection's role SELECT, INSERT"):
