@@ -18,6 +18,7 @@ from bridge.django.atomic import call_atomically
 from bridge.django.databases import connection_of
 from bridge.django.routing import journal_alias
 from bridge.django.store import DjangoStore
+from bridge.envelope.json_null import is_json_null
 from bridge.errors import ConfigError
 from bridge.projections import Event, Projection
 from bridge.projections.handlers.calling import finish
@@ -185,4 +186,5 @@ def _event_of(row: Any, offset: int) -> Event:
         topic=TOPIC,
         partition=0,
         offset=offset,
+        deleted=is_json_null(bytes(row.payload), row.content_type),
     )

@@ -81,7 +81,8 @@ class Event:
         late: the event is out of order within its entity.
         topic, partition, offset: the location of its record.
         replayed: the projection had applied it before a reset, so its side effects have happened.
-        deleted: the record is a tombstone, which deletes the entity. The payload is empty.
+        deleted: the event is a tombstone, which deletes the entity. The payload is empty, or
+            ``null`` for the writer's `Event.tombstone` in a topic that is not compacted.
     """
 
     persistence_id: str

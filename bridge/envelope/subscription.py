@@ -6,7 +6,21 @@ from typing import NamedTuple
 from bridge.envelope.inbound import Event
 from bridge.envelope.topic_names import TopicNames
 
-__all__ = ["Subscription"]
+__all__ = ["JournalTraits", "Subscription"]
+
+
+class JournalTraits(NamedTuple):
+    """What a journal's records do not tell about it.
+
+    Attributes:
+        is_writers: `bridge.writer` fills it, so JSON's ``null`` is an `Event.tombstone`.
+        is_outbox: bridge numbers its events.
+        id_header: the header that has a row's id, if the records have one.
+    """
+
+    is_writers: bool = False
+    is_outbox: bool = False
+    id_header: str = ""
 
 
 class _Route(NamedTuple):
@@ -19,9 +33,16 @@ class Subscription:
 
     Args:
         journals: the topic names of each journal.
+        traits: those of each journal.
     """
 
-    def __init__(self, tags: Iterable[str], journals: Mapping[str, TopicNames]) -> None:
+    def __init__(
+        self,
+        tags: Iterable[str],
+        journals: Mapping[str, TopicNames],
+        traits: Mapping[str, JournalTraits] | None = None,
+    ) -> None:
+        self._traits = traits or {}
         self._tags = frozenset(tags)
         self._journals = journals
         self._routes: dict[str, _Route] = {}
@@ -49,6 +70,10 @@ class Subscription:
     def names_of(self, topic: str) -> TopicNames:
         """Return the topic names of that journal."""
         return self._journals[self.journal_of(topic)]
+
+    def traits_of(self, topic: str) -> JournalTraits:
+        """Return the traits of that journal."""
+        return self._traits.get(self.journal_of(topic)) or JournalTraits()
 
     def takes(self, event: Event) -> bool:
         """Return whether this copy of the event is from the topic of its first subscribed tag.

@@ -143,7 +143,7 @@ class Projection(ProjectionSpec):
     async def wait_for(
         self,
         persistence_id: str | int | UUID,
-        sequence_nr: int,
+        sequence_nr: int | str | UUID,
         timeout: float | None = 5.0,
         *,
         tags: Sequence[str] | None = None,
@@ -154,6 +154,8 @@ class Projection(ProjectionSpec):
         It may be awaited in the event loop of any thread.
 
         Args:
+            sequence_nr: the event's number. For an outbox table, whose events bridge numbers, it is
+                the row's id instead: its `columns.event_id`, or else its `columns.id`.
             timeout: seconds; None waits without a limit.
             tags: the event's tags. Needed only if the entity's events differ in their first tag
                 that the projection reads, because a later one may then be applied first.
@@ -167,7 +169,7 @@ class Projection(ProjectionSpec):
     def wait_for_sync(
         self,
         persistence_id: str | int | UUID,
-        sequence_nr: int,
+        sequence_nr: int | str | UUID,
         timeout: float | None = 5.0,
         *,
         tags: Sequence[str] | None = None,

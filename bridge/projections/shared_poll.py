@@ -23,14 +23,23 @@ _POLL_LIMIT_S: Final = 30.0
 
 @dataclass(eq=False, slots=True)
 class Waiter:
-    """One call of `wait_for`. `outage` is the error of the last poll."""
+    """One call of `wait_for`.
+
+    Attributes:
+        wanted: a sequence number, or the id of an outbox table's row.
+        row: the key of that row's entry.
+        outage: the error of the last poll.
+        remark: what the last poll adds to the message of a time-out.
+    """
 
     projection: str
     entity: bytes
-    sequence_nr: int
+    wanted: int | str
+    row: bytes
     tags: tuple[str, ...]
     source: str | None
     outage: UnavailableError | None = None
+    remark: str = ""
 
 
 Poll: TypeAlias = Callable[[Sequence[Waiter]], Awaitable[list[Waiter]]]

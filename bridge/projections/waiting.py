@@ -13,12 +13,13 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from math import inf
 from typing import Any, Final, TypeVar
+from uuid import UUID
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from bridge.errors import ConfigError, shortened
 from bridge.logs import get_logger
+from bridge.projections.row_ids import OUTBOX_MARKS, WITH_IDS, has_reached, row_key
 from bridge.projections.shared_poll import Poll, SharedPoll, Waiter
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OffsetStore, opened
@@ -39,6 +40,14 @@ WAIT_IN_ATOMIC: Final = (
     "commits. Wait after the block; with ATOMIC_REQUESTS, mark the view non_atomic_requests"
 )
 
+_BY_ROW_ID: Final = (
+    "; for an outbox table, give the row's `columns.event_id`, or else its `columns.id`"
+)
+_NO_ROW_IDS: Final = (
+    "; the records of this outbox table lack the ids of their rows: name that column in "
+    "`columns.id` and in `columns.headers`, run `bridge init`, and restart relays and workers"
+)
+
 IDLE_S = 2.0
 """How long a copy keeps its connections after a poll. PostgreSQL's DROP DATABASE waits for 5 s."""
 
@@ -46,7 +55,7 @@ IDLE_S = 2.0
 async def wait_for_event(
     projection: ProjectionSpec,
     persistence_id: str,
-    sequence_nr: int,
+    sequence_nr: int | str | UUID,
     timeout_s: float | None,
     tags: Sequence[str] | None,
     source: str | None,
@@ -55,9 +64,9 @@ async def wait_for_event(
     first = [tag for tag in tags or () if tag in projection.tags][:1]
     if tags is not None and not first:
         raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
-    waiter = Waiter(
-        projection.name, persistence_id.encode(), int(sequence_nr), tuple(first), source
-    )
+    entity, wanted = persistence_id.encode(), _number_or_id(sequence_nr)
+    row = row_key(entity, str(wanted))
+    waiter = Waiter(projection.name, entity, wanted, row, tuple(first), source)
     store, loop = projection.store, asyncio.get_running_loop()
     if isinstance(store, SqlStore) and store.event_loop is not loop:
         loop = _backgrounds[-1].loop()
@@ -67,8 +76,17 @@ async def wait_for_event(
     except TimeoutError:
         raise TimeoutError(
             f"projection {projection.name} has not applied event "
-            f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s"
+            f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s{waiter.remark}"
         ) from waiter.outage
+
+
+def _number_or_id(given: int | str | UUID) -> int | str:
+    if not isinstance(given, str | UUID):
+        return int(given)
+    with suppress(ValueError):
+        if str(number := int(given)) == given:
+            return number
+    return str(given)
 
 
 def wait_for_event_sync(projection: ProjectionSpec, *arguments: Any) -> None:
@@ -149,14 +167,20 @@ async def _applied(
         if isinstance(control, SqlControl):
             reader = control.for_waiters() if beside_worker else control
             ids = list({waiter.entity for waiter in group})
-            reached = await reader.reached(projection, ids, tags, source)
+            rows = {waiter.row: waiter.entity for waiter in group}
+            reached = await reader.reached(projection, ids, tags, source, rows)
+            if reached.keys() & OUTBOX_MARKS:
+                for waiter in group:
+                    waiter.remark = _BY_ROW_ID if WITH_IDS in reached else _NO_ROW_IDS
             applied += [
-                waiter for waiter in group if reached.get(waiter.entity, -inf) >= waiter.sequence_nr
+                waiter
+                for waiter in group
+                if waiter.row in reached or has_reached(reached.get(waiter.entity), waiter.wanted)
             ]
         else:
             has = partial(control.has_applied, projection, tags=tags, source=source)
             applied += [
-                waiter for waiter in group if await has(waiter.entity.decode(), waiter.sequence_nr)
+                waiter for waiter in group if await has(waiter.entity.decode(), waiter.wanted)
             ]
     return applied
 

@@ -54,7 +54,7 @@ def make_events(
             instances of `bridge.writer.Event`.
         after: the sequence number before the first event.
         replayed: they come again after a reset.
-        compacted: they come from a compacted topic, where `Event.tombstone` is a deletion.
+        compacted: they come from a compacted topic, where `Event.tombstone` has no payload.
 
     Raises:
         InvalidEventError: `append` would refuse an event.
@@ -83,6 +83,7 @@ def make_events(
             partition=0,
             offset=number - 1,
             replayed=replayed,
+            deleted=is_json_null(row["payload"], row["content_type"]),
         )
         for number, row in enumerate(encode_events(stored_id, written, wall_clock_ms), after + 1)  # type: ignore[arg-type]
     ]
@@ -90,9 +91,7 @@ def make_events(
 
 
 def _as_compacted(event: Event) -> Event:
-    if is_json_null(event.payload, event.content_type):
-        return replace(event, payload=b"", deleted=True)
-    return event
+    return replace(event, payload=b"") if event.deleted else event
 
 
 class _Opened(NamedTuple):

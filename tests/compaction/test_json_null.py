@@ -100,11 +100,12 @@ def test_its_row_goes_only_with_the_older_rows(any_states):
     assert rows_after_clean_up() == 0
 
 
+@pytest.mark.parametrize(("compacted", "payload"), [("*.red", b""), ("*.blue", b"null")])
 def test_the_writers_tombstone_reaches_a_projection_and_its_rebuild(
-    tmp_path, database_url, kafka, app, capsys, monkeypatch
+    tmp_path, database_url, kafka, app, capsys, monkeypatch, compacted, payload
 ):
     shop = Shop(tmp_path, app, database_url, kafka.bootstrap_servers, capsys)
-    shop.configure(topics=COMPACTED | {"compacted": ["*.red"], "all": f"{app}.all"})
+    shop.configure(topics=COMPACTED | {"compacted": [compacted], "all": f"{app}.all"})
     site = Site(shop, monkeypatch)
     site.run("init")
     named = Event(type="Named", payload={"name": "Ada"}, tags=["red"])
@@ -119,6 +120,6 @@ def test_the_writers_tombstone_reaches_a_projection_and_its_rebuild(
         event = site.applied[-1]
         return event.type, event.deleted, event.payload, dict(event.metadata), event.replayed
 
-    assert last_applied() == ("Deleted", True, b"", {}, False)
+    assert last_applied() == ("Deleted", True, payload, {}, False)
     site.rebuild()
-    assert last_applied() == ("Deleted", True, b"", {}, True)
+    assert last_applied() == ("Deleted", True, payload, {}, True)

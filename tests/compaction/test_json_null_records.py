@@ -99,7 +99,7 @@ def test_a_handlers_test_gets_the_writers_tombstone_as_a_deletion():
     assert [(event.payload, event.deleted) for event in received] == [(b"null", False), (b"", True)]
 
 
-def test_a_handlers_test_gets_json_null_as_a_payload_by_default():
+def test_a_handlers_test_gets_a_deletion_with_json_null_by_default():
     written = Event(type="Cleared", payload=b"null", content_type=_JSON)
     [received] = make_events("ada", written)
-    assert (received.payload, received.deleted) == (b"null", False)
+    assert (received.payload, received.deleted) == (b"null", True)

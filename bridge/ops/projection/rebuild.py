@@ -36,6 +36,7 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.applier import Applier
+from bridge.projections.worker.assemble import journal_traits
 from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["Rebuild", "read_journals"]
@@ -97,7 +98,7 @@ class Rebuild:
         self._cut = cut
         self._mark = new_mark()
         names = {journal: topic_names(config, journal) for journal in config.journals}
-        subscription = _JournalSubscription(projection.tags, names)
+        subscription = _JournalSubscription(projection.tags, names, journal_traits(config))
         self._applier = Applier(projection, subscription, _pause, None, payload_decoder(config))
 
     async def run(self, spools: Mapping[str, EventSpool], progress: ProgressCallback) -> None:

@@ -195,14 +195,15 @@ class StoreControl(Protocol):
         self,
         projection: str,
         persistence_id: str,
-        sequence_nr: int,
+        sequence_nr: int | str,
         *,
         tags: Collection[str] | None = None,
         source: str | None = None,
     ) -> bool:
         """Return whether an entity has reached a number, and has no dead letter up to it.
 
-        Both are judged at one moment, or in this order, by index look-ups.
+        Both are judged at one moment, or in this order, by index look-ups. For an outbox table,
+        `sequence_nr` is the id of the event's row; see `bridge.projections.row_ids`.
 
         Args:
             tags: consider only the topics of these registered tags.

@@ -32,6 +32,7 @@ from bridge.core.projection.offsets import (
 from bridge.envelope.inbound import Event
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.replays import ResetPlan, plan_reset, without_replays
+from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, row_key
 from bridge.projections.stores.base import (
     BatchLocks,
     BusyError,
@@ -237,6 +238,14 @@ class MemoryStore:
             (topic, key.source): head.sequence_nr
             for (name, topic, key), head in self._heads.copy().items()  # `wait_for` on any thread
             if name == projection and key.entity == entity
+        }
+
+    def late_of(self, projection: str, ids: Collection[bytes]) -> Mapping[tuple[str, str], int]:
+        """Return the number of a late event of one of these entities, by topic and source."""
+        return {
+            (topic, key.source): number
+            for name, topic, key, number in self._late.copy()
+            if name == projection and key.entity in ids
         }
 
     def applied_of(self, projection: str) -> Iterator[tuple[str, EntityKey, int]]:
@@ -457,17 +466,27 @@ class MemoryControl:
         self,
         projection: str,
         persistence_id: str,
-        sequence_nr: int,
+        sequence_nr: int | str,
         *,
         tags: Collection[str] | None = None,
         source: str | None = None,
     ) -> bool:
         entity, topics = persistence_id.encode(), self._topics.get(projection, {})
         wanted = {topic for tag in tags or () for topic in topics.get(tag, ())}
-        for (topic, journal), head in self._store.heads_of(projection, entity).items():
-            if head >= sequence_nr and source in (None, journal) and (not tags or topic in wanted):
+        heads = self._store.heads_of(projection, entity)
+        outboxes = self._store.late_of(
+            projection, OUTBOX_MARKS
+        )  # after the heads that they explain
+        numbers = {
+            place: int(sequence_nr)
+            for place, head in heads.items()
+            if place not in outboxes and has_reached(head, sequence_nr)
+        }
+        numbers |= self._store.late_of(projection, [row_key(entity, str(sequence_nr))])
+        for (topic, journal), number in numbers.items():
+            if source in (None, journal) and (not tags or topic in wanted):
                 letters = self._letters.get((projection, EntityKey(journal, entity)), ())
-                if all(letter.event.sequence_nr > sequence_nr for letter in letters):
+                if all(letter.event.sequence_nr > number for letter in letters):
                     return True
         return False
 

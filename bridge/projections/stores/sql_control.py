@@ -21,6 +21,7 @@ from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKe
 from bridge.envelope.inbound import Event
 from bridge.migrations.read_models import columns_of_format_6
 from bridge.projections.replays import REPLAY_PREFIX, plan_reset
+from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, row_key
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import (
     DeadLetter,
@@ -33,7 +34,7 @@ from bridge.projections.stores.control import (
     entity_of,
 )
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase
-from bridge.projections.stores.dialects.base import HEAD, WAITING, chunks
+from bridge.projections.stores.dialects.base import HEAD, LATE, WAITING, chunks
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.flush_marks import require_not_flushed
 from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
@@ -299,14 +300,15 @@ class SqlControl:
         self,
         projection: str,
         persistence_id: str,
-        sequence_nr: int,
+        sequence_nr: int | str,
         *,
         tags: Collection[str] | None = None,
         source: str | None = None,
     ) -> bool:
         entity = persistence_id.encode()
-        reached = await self.reached(projection, [entity], tags, source)
-        return entity in reached and reached[entity] >= sequence_nr
+        row = row_key(entity, str(sequence_nr))
+        reached = await self.reached(projection, [entity], tags, source, {row: entity})
+        return row in reached or has_reached(reached.get(entity), sequence_nr)
 
     def for_waiters(self) -> "SqlControl":
         """Return a control that takes none of the worker's connections."""
@@ -318,8 +320,14 @@ class SqlControl:
         ids: Sequence[bytes],
         tags: Collection[str] | None,
         source: str | None,
+        rows: Mapping[bytes, bytes],
     ) -> Mapping[bytes, int]:
-        """Return, for each known entity, the highest number for which `has_applied` is true."""
+        """Return, for each known entity, the highest number for which `has_applied` is true.
+
+        Args:
+            rows: the entity of each `row_key`. For an outbox table the result has no entities, but
+                those of these keys that are applied, and its `OUTBOX_MARKS`.
+        """
         reached: dict[bytes, int] = {}
         async with self._database.transaction("reading the last sequence numbers") as connection:
             if tags:
@@ -333,25 +341,43 @@ class SqlControl:
                 next_source = partial(self._database.dialect.next_source, connection, *key[:2])
                 current = await next_source(None) if source is None else source
                 while current is not None:
-                    found = await self._reached_in(connection, key, current, ids)
+                    found = await self._reached_in(connection, key, current, ids, rows)
                     reached |= {id_: max(nr, reached.get(id_, nr)) for id_, nr in found.items()}
                     current = await next_source(current) if source is None else None
         return reached
 
     async def _reached_in(
-        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+        self,
+        connection: AsyncConnection,
+        key: PartitionKey,
+        source: str,
+        ids: Sequence[bytes],
+        rows: Mapping[bytes, bytes],
     ) -> Mapping[bytes, int]:
-        rows = await self._database.dialect.look_up(connection, key, source, ids)
-        reached = {id_: number for kind, id_, number in rows if kind == HEAD}
+        look_up = partial(self._database.dialect.look_up, connection, key, source)
+        found = await look_up([*ids, *OUTBOX_MARKS])
+        if marks := {id_: 0 for _, id_, *_ in found if id_ in OUTBOX_MARKS}:
+            found = await look_up([*ids, *rows])
+        firsts: dict[bytes, int] = {}
         letters = self._tables.dead_letters
-        for waiting in chunks([id_ for kind, id_, _ in rows if kind == WAITING and id_ in reached]):
-            firsts = select(letters.c.entity, func.min(letters.c.sequence_nr)).where(
+        for waiting in chunks([id_ for kind, id_, *_ in found if kind == WAITING]):
+            query = select(letters.c.entity, func.min(letters.c.sequence_nr)).where(
                 *matching(letters, projection=key.projection, source=source),
                 letters.c.entity.in_(waiting),
             )
-            for id_, first in await connection.execute(firsts.group_by(letters.c.entity)):
-                reached[id_] = min(reached[id_], first - 1)
-        return reached
+            grouped = await connection.execute(query.group_by(letters.c.entity))
+            firsts |= {row.entity: row[1] for row in grouped}
+        if marks:
+            return marks | {
+                id_: number
+                for kind, id_, number, *_ in found
+                if kind == LATE and id_ in rows and number < firsts.get(rows[id_], number + 1)
+            }
+        return {
+            id_: min(number, firsts.get(id_, number + 1) - 1)
+            for kind, id_, number, *_ in found
+            if kind == HEAD
+        }
 
     async def _fence(
         self, connection: AsyncConnection, projection: str

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from bridge.clock import wall_clock_ms
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
+from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord
@@ -20,6 +20,7 @@ from bridge.projections.handlers.delivery import (
     HandlerFailedError,
 )
 from bridge.projections.handlers.time_limit import slow_s
+from bridge.projections.row_ids import row_entries
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import (
     ClaimLostError,
@@ -103,6 +104,7 @@ class Applier:
         self.fetch_records = projection.batch_max_records
         self._projection = projection
         self._store = projection.store
+        self._subscription = subscription
         self._batches = BatchBuilder(
             projection,
             subscription,
@@ -301,7 +303,7 @@ class Applier:
         conflicts = self._failures.retries[claim.key].conflicts
         shared = replace(claim, has_peers=self._has_peers(), after_conflict=conflicts > 0)
         try:
-            async with self._turns.advance(shared, to, batch.seen) as tx:
+            async with self._turns.advance(shared, to, self._seen(claim.key, batch)) as tx:
                 self._started_s = now_s()  # the wait for the turn must not shrink the batches
                 events = [item.event for item in batch.due]
                 await self._deliverer.deliver(events, tx, self._must_stop)
@@ -346,11 +348,16 @@ class Applier:
         to = chunk[applied - 1].offset + 1
         done = batch.between(chunk[0].offset, to)
         try:
-            async with self._store.advance(claim, to, done.seen) as tx:
+            async with self._store.advance(claim, to, self._seen(claim.key, done)) as tx:
                 await self._add_dead_letters(tx, claim.key, done.waiting)
         except (RepeatBatchError, ConflictError):
             return _Progress(claim)
         return _Progress(replace(claim, next_offset=to), applied, failure)
+
+    def _seen(self, key: PartitionKey, batch: EventBatch) -> list[IncomingEvent]:
+        """Return what the store is to remember of a batch."""
+        events = [item.event for item in (*batch.due, *batch.waiting)]
+        return batch.seen + row_entries(events, self._subscription.traits_of(key.topic))
 
     async def _add_dead_letters(
         self, tx: object, key: PartitionKey, items: Sequence[BatchItem]

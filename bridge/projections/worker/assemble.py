@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
-from bridge.envelope.subscription import Subscription
+from bridge.envelope.subscription import JournalTraits, Subscription
+from bridge.envelope.user_headers import header_name
 from bridge.errors import ConfigError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.admin.log_ranges import LogRangeReader
@@ -15,13 +16,14 @@ from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.kafka.state.cursors import latest_cursors
+from bridge.layouts import reference
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.claimer import PartitionClaimer
 from bridge.projections.worker.loop import Worker
 from bridge.projections.worker.ports import WorkerObserver
 from bridge.projections.worker.switch_barrier import SwitchBarrier
 
-__all__ = ["assemble_worker", "subscription_of"]
+__all__ = ["assemble_worker", "journal_traits", "subscription_of"]
 
 
 def assemble_worker(
@@ -68,13 +70,23 @@ def subscription_of(projection: ProjectionSpec, config: Config) -> Subscription:
         ConfigError: a tag has no topic.
     """
     names = {journal: topic_names(config, journal) for journal in config.journals}
-    subscription = Subscription(projection.tags, names)
+    subscription = Subscription(projection.tags, names, journal_traits(config))
     if subscription.without_topic:
         raise ConfigError(
             f"projection {projection.name}: tag {subscription.without_topic[0]!r} is not relayed",
             "see topics.include and topics.exclude",
         )
     return subscription
+
+
+def journal_traits(config: Config) -> dict[str, JournalTraits]:
+    """Return the traits of all journals."""
+    traits = {}
+    for name, journal in config.journals.items():
+        layout = journal.effective_layout
+        header = header_name(reference(layout.identity).header) if layout.identity else ""
+        traits[name] = JournalTraits(layout.is_own, layout.sequence_nr is None, header)
+    return traits
 
 
 def is_relayed(

@@ -19,6 +19,7 @@ from bridge.core.projection.offsets import (
 from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
+from bridge.envelope.json_null import is_json_null
 from bridge.envelope.subscription import Subscription
 from bridge.logs import get_logger
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
@@ -143,6 +144,7 @@ class BatchBuilder:
         items: list[BatchItem] = []
         journal, takes = self._subscription.journal_of(key.topic), self._subscription.takes
         tombstones = bool(self._subscription.names_of(key.topic).compacted)
+        null_deletes = self._subscription.traits_of(key.topic).is_writers
         for record in records:
             try:
                 event = decode(record, journal, self._decoder, tombstones=tombstones)
@@ -156,6 +158,8 @@ class BatchBuilder:
                     self._with_connector_records.add(key)
                     _log.warning("connector_records_skipped", **log_fields(key, record))
                 continue
+            if null_deletes and is_json_null(event.payload, event.content_type):
+                event = replace(event, deleted=True)
             if takes(event):
                 entity = _new(EntityKey, (event.source, event.persistence_id.encode()))
                 seen = _new(IncomingEvent, (entity, event.sequence_nr, event.late, event.offset))
