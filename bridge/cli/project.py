@@ -55,6 +55,7 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
 async def _run(
     projection: "Projection", config: "Config", stop: StopRequest, *, until_caught_up: bool
 ) -> None:
+    from bridge.ops.projection.mistyped_tags import require_plausible_tags
     from bridge.projections.running import first_of, run_in_background
     from bridge.projections.worker.assemble import assemble_worker
 
@@ -85,6 +86,8 @@ async def _run(
         await first_of(
             stopped.wait(), running.until_caught_up() if until_caught_up else running.ended()
         )
+    if until_caught_up and not stopped.is_set():
+        await asyncio.to_thread(require_plausible_tags, projection, config)
 
 
 async def _show_progress(worker: "Worker") -> None:
