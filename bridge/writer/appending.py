@@ -10,6 +10,7 @@ from bridge.errors import ConfigError
 from bridge.writer.encoding import EventFields, EventRow, check_append, encode_events
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import BIGINT_MAX, Event
+from bridge.writer.one_statement import MAX_EVENTS
 from bridge.writer.port import EventTable
 from bridge.writer.targets import AsyncTarget, SyncTarget, run_async, table_of
 
@@ -92,6 +93,13 @@ def _append(
     counted: bool,
 ) -> int:
     table.join_transaction()
+    if 0 < len(encoded) <= MAX_EVENTS and not counted:
+        before, is_stored = table.append_at_once(persistence_id, expected_sequence_nr, encoded)
+        if before is not None:
+            if is_stored:
+                return before + len(encoded)
+            found = table.head(persistence_id)
+            raise SequenceConflictError(persistence_id, expected=before, found=found)
     head = table.head(persistence_id)
     expected = head if expected_sequence_nr is None else expected_sequence_nr
     if head != expected:

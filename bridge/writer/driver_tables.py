@@ -15,7 +15,8 @@ from typing import Any, cast
 from sqlalchemy.util import await_only
 
 from bridge.errors import ConfigError
-from bridge.writer.encoding import EventRow
+from bridge.writer.encoding import EventFields, EventRow
+from bridge.writer.one_statement import Outcome, statement, values_of
 from bridge.writer.port import HAS_SNAPSHOT_ISOLATION, WITHOUT_SNAPSHOT_ISOLATION
 from bridge.writer.tables import bridge_events, json_text
 
@@ -59,6 +60,15 @@ class _DriverTable(ABC):
         if not self._has_numbered_parameters():
             schema = schema.replace("%", "%%")
         return f"{quote}{schema}{quote}.{name}"
+
+    def append_at_once(
+        self, persistence_id: str, expected: int | None, events: Sequence[EventFields]
+    ) -> Outcome:
+        if self._dialect() != "postgresql":
+            return Outcome(None, False)
+        parameter = "${}" if self._has_numbered_parameters() else "%s"
+        sql = statement(self._table(), len(events), parameter)
+        return Outcome(*self._fetch(sql, *values_of(persistence_id, expected, events))[0])
 
     def head(self, persistence_id: str) -> int:
         sql = (
@@ -205,9 +215,11 @@ class PsycopgTable(_DriverTable):
     """Uses a `Connection` or an `AsyncConnection` of psycopg 3, with its cursor factory."""
 
     def _has_numbered_parameters(self) -> bool:
-        from psycopg import AsyncRawCursor, RawCursor  # noqa: PLC0415 - an optional dependency
+        import psycopg  # noqa: PLC0415 - an optional dependency
 
-        return isinstance(self._connection.cursor(), RawCursor | AsyncRawCursor)
+        factory = self._connection.cursor_factory
+        kind = factory if isinstance(factory, type) else type(self._connection.cursor())
+        return issubclass(kind, (psycopg.RawCursor, psycopg.AsyncRawCursor))
 
     def join_transaction(self) -> None:
         connection = self._connection
@@ -228,7 +240,7 @@ class PsycopgTable(_DriverTable):
         with self._cursor() as cursor:
             _result(cursor.execute(sql, values))
             # In pipeline mode, `description` is not set before the first fetch.
-            return _result(cursor.fetchall()) if sql.startswith("SELECT") else ()
+            return _result(cursor.fetchall()) if sql.startswith(("SELECT", "WITH")) else ()
 
     def _execute_many(self, sql: str, rows: Sequence[Sequence[object]]) -> None:
         with self._cursor() as cursor:

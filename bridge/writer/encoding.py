@@ -6,14 +6,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from decimal import Decimal
 from enum import Enum
-from functools import lru_cache
-from typing import TypedDict
+from typing import Any, TypedDict
 from uuid import UUID
 
 from pydantic import PydanticUserError
 from pydantic_core import to_jsonable_python
 
-from bridge.logs import get_logger
 from bridge.writer.checks import (
     FaultError,
     check_bigint,
@@ -24,13 +22,16 @@ from bridge.writer.checks import (
 from bridge.writer.errors import InvalidEventError
 from bridge.writer.events import BIGINT_MAX, NAME_MAX_CHARACTERS, TAGS_MAX, Event, is_model_class
 from bridge.writer.lazy_strings import is_lazy_string
+from bridge.writer.losses import first_loss
 from bridge.writer.models import codec_of
 
 __all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events"]
 
 _KEY_HINT = "convert the keys with str(); of an Enum, take the value"
-
-_log = get_logger("bridge.writer")
+_LOSS_HINT = (
+    "change the model as Writing events says; if the loss is intended, give Event a `type`, and as "
+    'its payload pydantic.TypeAdapter(type(model)).dump_python(model, mode="json", by_alias=True)'
+)
 
 
 class EventFields(TypedDict):
@@ -153,6 +154,7 @@ def _payload(payload: object) -> tuple[bytes, str]:
     if is_model_class(type(payload)):
         return _model_json(payload), "application/json"
     if isinstance(payload, Mapping):
+        _require_single_values(payload)
         return _json(dict(payload)), "application/json"
     if is_lazy_string(payload):
         return _payload(str(payload))
@@ -166,12 +168,11 @@ def _payload(payload: object) -> tuple[bytes, str]:
 
 
 def _model_json(payload: object) -> bytes:
-    """Return a model as JSON, and warn if a typed handler would get other values."""
+    """Return a model as JSON, unless a typed handler would get other values."""
     model: type = type(payload)
     _load_expired(payload)
     try:
-        codec = codec_of(model)
-        values = codec.dump(payload)
+        values = codec_of(model).dump(payload)
     except (ValueError, RecursionError, PydanticUserError) as error:
         # Not chained: pydantic's message quotes the payload.
         raise FaultError(
@@ -180,8 +181,8 @@ def _model_json(payload: object) -> bytes:
             "give each field a value of its declared type, and a type that pydantic can serialize",
         ) from None
     encoded = _json(values)
-    if change := codec.silent_change(payload, values, encoded):
-        _warn_once(model, change)
+    if loss := first_loss(payload, values):
+        raise FaultError("payload", f"this {model.__name__} would lose a value: {loss}", _LOSS_HINT)
     return encoded
 
 
@@ -199,12 +200,6 @@ def _load_expired(payload: object) -> None:
             f"this {type(payload).__name__} has expired, and cannot be loaded again",
             "append it before the session's commit, or call the session's refresh() first",
         ) from error
-
-
-@lru_cache(maxsize=1024)
-def _warn_once(model: type, change: str) -> None:
-    """The loss may be intended, as with a secret, so it must not fail the application's write."""
-    _log.warning("payload_changes", model=model.__qualname__, change=change)
 
 
 def _utf8(text: str) -> bytes:
@@ -259,6 +254,8 @@ def _require_string_keys(payload: object) -> None:
     while pending:
         value = pending.pop()
         if isinstance(value, dict):
+            if type(value) is not dict:
+                _require_single_values(value)
             for key in value:
                 if not isinstance(key, str):
                     why = f"payload has a key of type {type(key).__name__}, not str"
@@ -266,6 +263,14 @@ def _require_string_keys(payload: object) -> None:
             pending.extend(value.values())
         elif isinstance(value, list | tuple):
             pending.extend(value)
+
+
+def _require_single_values(mapping: Mapping[Any, object]) -> None:
+    """Refuse the form data of a web framework, of which only one value for each key is written."""
+    values_of = getattr(mapping, "getlist", None) or getattr(mapping, "getall", None)
+    if callable(values_of) and any(len(values_of(key)) > 1 for key in mapping):
+        why = f"payload would lose a value: a key of its {type(mapping).__name__} has several"
+        raise FaultError("payload", why, "pass a dict with a list for each such key")
 
 
 def _content_type(content_type: object, default: str) -> str:

@@ -56,7 +56,7 @@ class Event:
             datetime, timedelta or lazy string of Django's becomes a JSON string, and an `Enum` its
             value. Other values that JSON does not have (NaN, sets, keys that are not str) are
             refused. A pydantic model or a dataclass is stored as pydantic's JSON, with aliases; its
-            validators do not run again.
+            validators do not run again. It is refused if that JSON would lack one of its values.
         tags: each becomes one topic; repeated ones count once, order is kept.
         metadata: string pairs that travel as record headers (``traceparent``, …). Keys are header
             tokens; ``content-type`` and names starting with ``ce_`` or ``bridge_`` are reserved.
@@ -87,7 +87,8 @@ class Event:
     ) -> Self:
         """Return an event that deletes its entity's key in the topics of ``topics.compacted``.
 
-        Its payload is JSON's ``null``, which is also its value in any other topic.
+        Its payload is JSON's ``null``, which is also its value in any other topic. A projection
+        gets it as a deletion from either kind of topic.
         """
         return cls(
             type=type,

@@ -31,6 +31,7 @@ class _Field(NamedTuple):
         key: its name in JSON.
         default: `PydanticUndefined` if it has none, or only the application's factory knows it.
         is_read: False if its class does not take it from JSON.
+        is_optional: its `exclude_if` may leave it out.
     """
 
     key: str
@@ -38,6 +39,7 @@ class _Field(NamedTuple):
     default: object
     is_excluded: bool
     is_read: bool = True
+    is_optional: bool = False
 
 
 def first_loss(instance: object, written: object) -> str | None:
@@ -65,6 +67,9 @@ def _losses(value: Any, written: Any, declared: object, config: Mapping[str, Any
         if isinstance(written, dict):  # else a serializer has converted it on purpose
             yield from _model_losses(value, written, declared, config)
     elif isinstance(value, Mapping) and isinstance(written, dict):
+        if len(written) < len(value) and len(set(map(str, value))) < len(value):
+            yield (), "has keys that are the same in JSON"
+        yield from _losses(list(value), list(written), None, config)
         yield from _losses(list(value.values()), list(written.values()), declared, config)
     elif isinstance(value, list | tuple | deque | set | frozenset):
         if isinstance(written, list) and len(written) == len(value):
@@ -95,25 +100,52 @@ def _model_losses(
         own = fields.keys() - _fields_of(read_as).keys()
         if not issubclass(kind, read_as) or any(fields[name].key not in written for name in own):
             yield (), f"is {kind.__name__}, read as {read_as.__name__}"
+    if base := _written_as_base(model, written):
+        yield (), f"is {kind.__name__}, stored as {base.__name__}"
     for name, field in fields.items():
         is_orm_object = hasattr(model, "_sa_instance_state")
         if is_orm_object and not (field.key in written or name in vars(model) or field.is_excluded):
             yield (name,), "is left out, because the ORM has not loaded it"
         value = getattr(model, name, None)
+        is_left_out = field.is_excluded or field.is_optional or not field.is_read
         if field.is_read and field.key in written and not field.is_excluded:
             for path, why in _losses(value, written[field.key], field.annotation, config):
                 yield (name, *path), why
-        elif (field.is_excluded or not field.is_read) and _is_changed(model, name, field):
+        elif is_left_out and _is_changed(model, name, field):
             yield (name,), "is left out, and read as its default"
     for key, value in (getattr(model, "model_extra", None) or {}).items():
         for _, why in _losses(value, written.get(key, ""), None, config):
             yield ("*",), why  # an extra key is data
 
 
+def _written_as_base(model: Any, written: Mapping[str, Any]) -> type | None:
+    """Return the base class whose fields alone were written, wherever that class is declared."""
+
+    def keys(kind: type) -> set[str]:
+        fields = _fields_of(kind).values()
+        return {
+            f.key for f in fields if not f.is_excluded and (f.key in written or not f.is_optional)
+        }
+
+    kind = type(model)
+    if hasattr(model, "_sa_instance_state"):  # it may lack fields for another reason
+        return None
+    if keys(kind).union(getattr(model, "model_extra", None) or ()) <= written.keys():
+        return None
+    if getattr(getattr(kind, "__pydantic_decorators__", None), "model_serializers", None):
+        return None  # it chooses its keys
+    bases = (base for base in kind.__mro__[1:] if is_model_class(base) and base is not BaseModel)
+    return next((base for base in bases if keys(base) == written.keys()), None)
+
+
 def _is_changed(model: object, name: str, field: _Field) -> bool:
     if field.default is PydanticUndefined:
         return isinstance(model, BaseModel) and name in model.model_fields_set
-    return bool(getattr(model, name, field.default) != field.default)
+    value = getattr(model, name, field.default)
+    try:
+        return value is not field.default and bool(value != field.default)
+    except Exception:  # noqa: BLE001 - the application's value, such as an array
+        return True
 
 
 def _read_as(kind: type, declared: object) -> type:
@@ -165,7 +197,9 @@ def _fields_of(kind: Any) -> dict[str, _Field]:
 
 def _field(name: str, info: FieldInfo, annotation: object) -> _Field:
     default = _default(info.default, info.default_factory)
-    return _Field(info.serialization_alias or name, annotation, default, info.exclude is True)
+    is_optional = getattr(info, "exclude_if", None) is not None
+    key = info.serialization_alias or name
+    return _Field(key, annotation, default, info.exclude is True, is_optional=is_optional)
 
 
 def _default(value: object, factory: Any) -> object:

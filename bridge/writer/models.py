@@ -8,7 +8,6 @@ from pydantic import TypeAdapter
 
 from bridge.writer.aliases import AliasTranslator
 from bridge.writer.lazy_strings import without_lazy_strings
-from bridge.writer.losses import first_loss
 
 __all__ = ["ModelCodec", "codec_of"]
 
@@ -38,15 +37,6 @@ class ModelCodec:
         if getattr(self._model, "model_config", {}).get("table"):  # SQLModel would not validate
             return self._model.model_validate(codec_of(dict).parse(payload))
         return self._adapter.validate_json(payload)
-
-    def silent_change(self, instance: object, values: object, payload: bytes) -> str | None:  # noqa: ARG002
-        """Name a field that `parse` would return with another value, and the reason.
-
-        Args:
-            values: the result of `dump`.
-            payload: is not parsed, because that would run the model's validators again.
-        """
-        return first_loss(instance, values)
 
     @cached_property
     def _aliases(self) -> AliasTranslator:

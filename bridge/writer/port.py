@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-from bridge.writer.encoding import EventRow
+from bridge.writer.encoding import EventFields, EventRow
+from bridge.writer.one_statement import Outcome
 
 __all__ = ["HAS_SNAPSHOT_ISOLATION", "WITHOUT_SNAPSHOT_ISOLATION", "EventTable"]
 
@@ -25,6 +26,11 @@ class EventTable(Protocol):
         begins a transaction only at a writing statement; without one, a savepoint would be
         outermost, and its release a commit.
         """
+
+    def append_at_once(
+        self, persistence_id: str, expected: int | None, events: Sequence[EventFields]
+    ) -> Outcome:
+        """Run the statement of `one_statement`; on other databases than PostgreSQL, do nothing."""
 
     def head(self, persistence_id: str) -> int:
         """Return an entity's last sequence number, or 0."""

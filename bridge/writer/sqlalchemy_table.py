@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import lru_cache
 from typing import Any, cast
 
 from sqlalchemy import Connection, CursorResult, Executable, false, func, insert, select, update
@@ -10,7 +11,9 @@ from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.sql import Update, text
 
 from bridge.errors import ConfigError
-from bridge.writer.encoding import EventRow
+from bridge.writer import one_statement
+from bridge.writer.encoding import EventFields, EventRow
+from bridge.writer.one_statement import Outcome
 from bridge.writer.port import HAS_SNAPSHOT_ISOLATION, WITHOUT_SNAPSHOT_ISOLATION
 from bridge.writer.tables import bridge_counter, bridge_events, counted_events
 
@@ -24,6 +27,15 @@ class _UpdateOfLatest(Update):
 @compiles(_UpdateOfLatest)
 def _compile(statement: Update, compiler: Any, **options: Any) -> str:
     return f"{WITHOUT_SNAPSHOT_ISOLATION}{compiler.visit_update(statement, **options)}"
+
+
+@lru_cache(maxsize=256)
+def _one_statement(schema: str | None, events: int) -> Executable:
+    table = bridge_events.name
+    if schema is not None:
+        quoted = schema.replace('"', '""').replace(":", r"\:")
+        table = f'"{quoted}".{table}'
+    return text(one_statement.statement(table, events, ":p{}"))
 
 
 def head_of(connection: Connection, persistence_id: str, options: dict[str, Any]) -> int:
@@ -63,6 +75,18 @@ class SqlAlchemyTable:
             return connection.dialect.detect_autocommit_setting(dbapi_connection)
         except NotImplementedError:  # not every dialect supports it
             return connection.get_execution_options().get("isolation_level") == "AUTOCOMMIT"
+
+    def append_at_once(
+        self, persistence_id: str, expected: int | None, events: Sequence[EventFields]
+    ) -> Outcome:
+        connection = self._connection
+        if connection.dialect.name != "postgresql":
+            return Outcome(None, False)
+        schemas = (self._options or connection.get_execution_options()).get("schema_translate_map")
+        statement = _one_statement(schemas.get(None) if schemas else None, len(events))
+        values = one_statement.values_of(persistence_id, expected, events)
+        named = {f"p{number}": value for number, value in enumerate(values, 1)}
+        return Outcome(*connection.execute(statement, named).one())
 
     def head(self, persistence_id: str) -> int:
         return head_of(self._connection, persistence_id, self._options)

@@ -193,7 +193,7 @@ def test_a_failure_that_is_no_conflict_is_not_called_one(pg_journal: WriterJourn
     rule = "ALTER TABLE bridge_events ADD CHECK (event_type <> 'Forbidden')"
     with pg_journal.engine.begin() as connection:
         connection.execute(text(rule))
-        with pytest.raises(IntegrityError, match="check constraint"):
+        with pytest.raises(IntegrityError, match="check constraint"), connection.begin_nested():
             append(
                 connection,
                 "x",

@@ -52,12 +52,9 @@ def test_without_its_session_it_is_refused(session, expired):
         stored(expired)
 
 
-def test_inside_another_model_it_is_reported(expired):
-    with capture_logs() as logs:
+def test_inside_another_model_it_is_refused(expired):
+    with pytest.raises(InvalidEventError, match=r"parcel\.id is left out, because the ORM has not"):
         stored(Shipped(parcel=expired))
-    assert [line["change"] for line in logs] == [
-        "parcel.id is left out, because the ORM has not loaded it"
-    ]
 
 
 def test_a_handler_gets_a_tables_fields_with_their_types():

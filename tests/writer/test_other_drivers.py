@@ -256,7 +256,8 @@ def test_schema_counter_and_other_violations(run):
                     await client.append([PLACED], 0, schema=schema, counted=True)
                 admin.execute("INSERT INTO bridge_counter VALUES (1, 40)")
                 with pytest.raises(Exception, match="violates check constraint"):
-                    await client.append([Event(type="Bad", payload={})], 0, schema=schema)
+                    async with client.transaction():
+                        await client.append([Event(type="Bad", payload={})], 0, schema=schema)
                 await client.append([PLACED, PLACED], 0, schema=schema, counted=True)
             assert len(await client.call("read_events", "x", schema=schema)) == 2
             ids = admin.execute("SELECT ordering FROM bridge_events ORDER BY sequence_nr")

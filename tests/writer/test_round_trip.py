@@ -1,9 +1,8 @@
-"""A typed handler gets the values that were appended, or the append warns."""
+"""A typed handler gets the values that were appended, or the append is refused."""
 
 import asyncio
 import dataclasses
 import json
-import re
 import sys
 from collections import deque
 from collections.abc import Sequence
@@ -14,6 +13,7 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
 import pydantic
 import pytest
 import typing_extensions
+from django.utils.datastructures import MultiValueDict
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 from pydantic import (
@@ -39,7 +39,6 @@ from bridge.projections import Dispatcher
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.testing import make_events
 from bridge.writer import Event, InvalidEventError
-from bridge.writer.encoding import _warn_once
 from tests.logs.capture import capture_logs
 
 
@@ -204,6 +203,10 @@ class Kitten(Cat):
     age: int
 
 
+class Home(typing_extensions.TypedDict):
+    pet: Cat
+
+
 class Left(BaseModel):
     value: int = 0
 
@@ -238,16 +241,29 @@ class NotInitialised:
         (one_field(bytes, ser_json_bytes="base64")(value=b"hunter2"), "value is stored as base64"),
         (one_field(Any)(value=[float("nan")]), "NaN|written as JSON"),
         (NotInitialised().filled(), "value is left out"),
+        (one_field(Home)(value={"pet": Kitten(age=1)}), "value is Kitten, stored as Cat"),
+        (one_field(Any)(value={1: "a", "1": "b"}), "value has keys that are the same"),
+        (one_field(dict[SecretStr, int])(value={"hunter2": 1}), "value is a secret"),
     ],
 )
-def test_a_value_that_would_change_is_stored_with_one_warning(written, why):
-    _warn_once.cache_clear()
-    with capture_logs() as logs:
-        assert stored(written) == stored(written)
-    [warning] = logs
-    assert (warning["event"], warning["log_level"]) == ("payload_changes", "warning")
-    assert re.search(why, warning["change"])
-    assert "hunter2" not in str(warning)
+def test_a_model_that_would_lose_a_value_is_refused(written, why):
+    with pytest.raises(InvalidEventError, match=why) as refusal:
+        stored(written)
+    assert "hunter2" not in str(refusal.value)
+
+
+def test_an_intended_loss_is_stored_as_the_hint_says():
+    model = one_field(SecretStr)(value="hunter2")
+    with pytest.raises(InvalidEventError) as refusal:
+        stored(model)
+    payload = eval(refusal.value.hint.partition("its payload ")[2])
+    assert stored(Event(type="T", payload=payload)) == {"value": "**********"}
+
+
+def test_form_data_with_several_values_for_a_key_is_refused():
+    assert stored(Event(type="T", payload=MultiValueDict({"a": ["1"]}))) == {"a": "1"}
+    with pytest.raises(InvalidEventError, match="has several"):
+        stored(Event(type="T", payload={"form": MultiValueDict({"a": ["1", "2"]})}))
 
 
 @pytest.mark.parametrize(
