@@ -188,7 +188,7 @@ tests:
         eval_time: 5m
         exp_samples: []
 
-  - name: a projection that hangs, one that keeps exiting, and one that is never ready
+  - name: a projection that hangs, one that keeps exiting, one that is never ready, and a blocked one
     interval: 1m
     input_series:
       - {series: 'bridge_projection_state{job="journal-bridge", projection="hangs", state="running"}', values: 1x30}
@@ -196,6 +196,8 @@ tests:
       - {series: 'bridge_projection_transactions_total{job="journal-bridge", projection="hangs", outcome="committed"}', values: 7x30}
       - {series: 'bridge_projection_state{job="journal-bridge", projection="exits", state="running"}', values: 1x5 stale}
       - {series: 'bridge_projection_state{job="journal-bridge", projection="unready", state="running"}', values: 0x30}
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="blocked", instance="a", state="running"}', values: 1x30}
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="blocked", instance="b", state="needs_operator"}', values: 1x30}
     promql_expr_test:
       - expr: count by (projection) (ALERTS{alertstate="firing", alertname="BridgeProjectionStalled"})
         eval_time: 20m
@@ -203,6 +205,7 @@ tests:
           - {labels: '{projection="hangs"}', value: 1}
           - {labels: '{projection="exits"}', value: 1}
           - {labels: '{projection="unready"}', value: 1}
+          - {labels: '{projection="blocked"}', value: 1}
 
   - name: nothing is published by a failing leader, a crash loop or one failing shard
     interval: 1m

@@ -204,7 +204,7 @@ groups:
 
       - alert: BridgeProjectionStalled
         # It has lag and stores no offset; or it is in trouble; or it has gone, as a worker does
-        # that keeps exiting at the same event.
+        # that keeps exiting; or an event blocks one worker's partition, while others go on.
         expr: |
           (
             max by (job, projection) (bridge_projection_lag_records{job="journal-bridge"}) > 0
@@ -219,6 +219,8 @@ groups:
             unless
             max by (job, projection) (bridge_projection_state{job="journal-bridge", state="running"}) == 1
           )
+          or
+          max by (job, projection) (bridge_projection_state{job="journal-bridge", state="needs_operator"}) == 1
         for: 5m
         labels:
           severity: critical
