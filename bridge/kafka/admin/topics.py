@@ -1,7 +1,7 @@
 """Creates and describes topics, and names the internal ones."""
 
 import random
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
@@ -56,6 +56,9 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+
+_Described = Mapping[str, TopicDescription]
+_UNKNOWN_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._NOENT)
 
 _log = get_logger("bridge.kafka")
 
@@ -225,11 +228,13 @@ class KafkaTopics:
         self, names: Iterable[str]
     ) -> dict[str, tuple[TopicFacts, dict[str, str]]]:
         """Return the facts and all settings of the topics that exist."""
-        described = self._describe(names)
-        settings = self._settings(
-            ResourceType.TOPIC, described, f"the settings of {', '.join(described)}"
-        )
-        return {name: (_facts(described[name], found), found) for name, found in settings.items()}
+
+        def request(topics: _Described) -> dict[str, tuple[TopicFacts, dict[str, str]]]:
+            what = f"the settings of {', '.join(topics)}"
+            settings = self._settings(ResourceType.TOPIC, topics, what)
+            return {name: (_facts(topics[name], found), found) for name, found in settings.items()}
+
+        return self._of_existing(names, request)
 
     def identities(self, names: Iterable[str]) -> dict[str, TopicIdentity]:
         """Return id and partition count of the topics that exist; cheaper than `facts`."""
@@ -244,7 +249,9 @@ class KafkaTopics:
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
         """Return one of these topics that holds, or once held, a record; None if all are unused."""
-        ends = self._list_offsets(_partitions(self._describe(names).values()), OffsetKind.END)
+        ends = self._of_existing(
+            names, lambda topics: self._list_offsets(_partitions(topics.values()), OffsetKind.END)
+        )
         return next((topic for (topic, _), end in ends.items() if end > 0), None)
 
     def await_visible(self, names: Iterable[str], limit_s: float = CALL_TIMEOUT_S) -> None:
@@ -329,6 +336,20 @@ class KafkaTopics:
     def _metadata(self, doing: str) -> ClusterMetadata:
         with kafka_errors(doing):
             return fetch_metadata(self._admin, self._connection, None, CALL_TIMEOUT_S)
+
+    def _of_existing(self, names: Iterable[str], request: Callable[[_Described], T]) -> T:
+        """Make a request about the topics that exist, and again if one is deleted meanwhile."""
+        topics = self._describe(names)
+        try:
+            return request(topics)
+        except UnavailableError as e:
+            cause = e.__cause__
+            if not isinstance(cause, KafkaException) or cause.args[0].code() not in _UNKNOWN_TOPIC:
+                raise
+            left = self._describe(topics)
+            if len(left) == len(topics):
+                raise
+        return self._of_existing(left, request)
 
     def _describe(self, names: Iterable[str]) -> dict[str, TopicDescription]:
         """Describe the topics that exist, confirming absent ones with the controller."""

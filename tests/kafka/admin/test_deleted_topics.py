@@ -1,0 +1,29 @@
+"""A topic that is deleted during a request about several is no outage."""
+
+import pytest
+
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
+from bridge.kafka.client import stale_metadata
+from bridge.kafka.client.settings import KafkaSettings
+from tests.integration.administration import Administrator
+
+
+@pytest.mark.parametrize("method", ["facts", "first_with_records"])
+def test_the_other_topics_are_reported(kafka, app, method, monkeypatch):
+    administrator, names = Administrator(kafka.bootstrap_servers), [f"{app}.kept", f"{app}.gone"]
+    for name in names:
+        administrator.create_topic(name, {})
+    topics = KafkaTopics(KafkaSettings(kafka.bootstrap_servers, {}), TopicDefaults(1, 1))
+    describe = topics._describe
+
+    def describe_and_delete(wanted):
+        found = describe(wanted)
+        if names[1] in found:
+            administrator.delete_topic(names[1])
+        return found
+
+    monkeypatch.setattr(stale_metadata, "_LIMIT_S", 0.5)
+    monkeypatch.setattr(topics, "_describe", describe_and_delete)
+    found = getattr(topics, method)(names)
+    assert list(found or ()) == (names[:1] if method == "facts" else [])
