@@ -14,7 +14,7 @@ from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.headers import FORMAT_HEADER, LATE_HEADER, is_own_header
 from bridge.envelope.user_headers import own_headers
 
-__all__ = ["Event", "InboundRecord", "MalformedRecordError", "decode"]
+__all__ = ["Event", "InboundRecord", "MalformedRecordError", "decode", "tags_of"]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
@@ -151,14 +151,13 @@ def decode(
         else:
             payload, media_type = record.value or b"", headers.get("content-type")
             content_type = None if media_type is None else media_type.decode()
-        tags = tags or b""
         event = _MutableEvent()
         event.persistence_id = persistence_id
         event.sequence_nr = int(number or b"")
         event.payload = payload
         event.type = kind.decode() if kind else ""
         event.content_type = content_type
-        event.tags = _cached_tags(tags) if len(tags) <= _MAX_CACHED_LENGTH else _tags(tags)
+        event.tags = tags_of(tags)
         event.timestamp_ms = _timestamp_ms(headers)
         event.metadata = _NO_METADATA if _NOT_METADATA.issuperset(headers) else _metadata(headers)
         event.journal = journal
@@ -175,6 +174,12 @@ def decode(
             raise
         raise MalformedRecordError("ce_sequence, ce_subject, ce_time or ce_tags is invalid") from e
     return cast("Event", event)
+
+
+def tags_of(header: bytes | None) -> tuple[str, ...]:
+    """Parse the value of ``ce_tags``. Raises ValueError."""
+    header = header or b""
+    return _cached_tags(header) if len(header) <= _MAX_CACHED_LENGTH else _tags(header)
 
 
 def _payload(value: bytes | None, headers: Mapping[str, str], decoder: PayloadDecoder) -> Payload:

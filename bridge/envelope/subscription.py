@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from bridge.envelope.inbound import Event
 from bridge.envelope.topic_names import TopicNames
 
 __all__ = ["JournalTraits", "Subscription"]
@@ -75,13 +74,22 @@ class Subscription:
         """Return the traits of that journal."""
         return self._traits.get(self.journal_of(topic)) or JournalTraits()
 
-    def takes(self, event: Event) -> bool:
-        """Return whether this copy of the event is from the topic of its first subscribed tag.
+    def beside(self, topic: str) -> list[str]:
+        """Return the other topics of a topic's journal, which may hold the same entities."""
+        route = self._routes.get(topic)
+        return [
+            other
+            for other, (journal, _) in self._routes.items()
+            if route and journal == route.journal and other != topic
+        ]
+
+    def takes(self, topic: str, tags: Iterable[str]) -> bool:
+        """Return whether `topic` is that of an event's first subscribed tag.
 
         An event with several subscribed tags is in all their topics; this deduplicates it without
         state.
         """
-        for tag in event.tags:
+        for tag in tags:
             if tag in self._tags:
-                return tag in self._routes[event.topic].tags
+                return tag in self._routes[topic].tags
         return False

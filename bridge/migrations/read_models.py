@@ -12,6 +12,8 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 from sqlalchemy.schema import CreateColumn
 
+from bridge.clock import wall_clock_ms
+from bridge.core.projection.digests import forgotten
 from bridge.logs import get_logger
 
 __all__ = ["add_missing_columns", "columns_of_format_6", "roll_back_prepared_batches"]
@@ -40,7 +42,10 @@ def columns_of_format_6(table: Table) -> list[Column[Any]]:
 
 
 def add_missing_columns(connection: Connection, metadata: MetaData) -> None:
-    """Migrate existing tables to format 7. Its columns are nullable, so no row is rewritten."""
+    """Migrate existing tables to format 7. Only the heads are rewritten.
+
+    Their events have no digests. The time of the migration tells them from later ones.
+    """
     inspector, quote = inspect(connection), connection.dialect.identifier_preparer
     for table in metadata.tables.values():
         schema = connection.schema_for_object(table)
@@ -50,6 +55,8 @@ def add_missing_columns(connection: Connection, metadata: MetaData) -> None:
             if column.nullable and column.name not in found:
                 definition = CreateColumn(column).compile(dialect=connection.dialect)
                 connection.exec_driver_sql(f"ALTER TABLE {name} ADD COLUMN {definition}")
+                if table.name == "bridge_projection_heads":
+                    connection.execute(table.update().values(digests=forgotten(wall_clock_ms())))
 
 
 async def roll_back_prepared_batches(connection: AsyncConnection) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from bridge.core.projection.digests import digests_of
 from bridge.core.projection.offsets import (
     DEDUPE_WINDOW_OFFSETS,
     EntityKey,
@@ -229,6 +230,24 @@ class OffsetStoreContract:
             assert all(known.is_new(_seen(1)._replace(key=key)) for key in strangers)
             elsewhere = await other.store.known(KEY._replace(topic="shop.bills"), [ANNA])
             assert elsewhere.is_new(_seen(1))
+
+        play(subject, act)
+
+    def test_the_next_worker_knows_the_digests_and_the_heads_of_other_topics(self, subject):
+        def event(number, payload, *, late=False):
+            return _seen(number, late=late)._replace(digests=digests_of(number, 5, "t", payload))
+
+        async def act(one, other):
+            await one.move(await one.claim(), 9, event(7, b"a"), event(3, b"b", late=True))
+            known = await other.store.known(KEY, [ANNA])
+            assert not any(map(known.is_new, [event(7, b"a"), event(3, b"b", late=True)]))
+            assert all(map(known.is_new, [event(7, b"b"), event(3, b"a", late=True)]))
+
+            bills = KEY._replace(topic="shop.bills")
+            known = await other.store.known(bills, [ANNA], ["NULL", KEY.topic])
+            assert [known.overtaken_by(_seen(number)) for number in (6, 8)] == [7, None]
+            known = await other.store.known(bills, [ANNA], ["shop.mails"])
+            assert known.overtaken_by(_seen(6)) is None
 
         play(subject, act)
 

@@ -113,7 +113,7 @@ def test_an_event_is_taken_from_its_first_subscribed_tag(
 ) -> None:
     subscription = Subscription(subscribed, {"orders": NAMES})
     read = [record for record in _records(tags) if record.topic in subscription.topics]
-    taken = [r.topic for r in read if subscription.takes(decode(r, "orders"))]
+    taken = [r.topic for r in read if subscription.takes(r.topic, decode(r, "orders").tags)]
     assert taken == taken_from
 
 

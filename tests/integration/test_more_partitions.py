@@ -227,5 +227,5 @@ def test_a_projection_without_the_acl_runs_until_the_topic_grows(
             consumer.assigned = assigned
             await running.until_caught_up()
 
-    with pytest.raises(OperatorError, match="was overtaken by later events"):
+    with pytest.raises(OperatorError, match="this event was overtaken"):
         asyncio.run(overtaken())

@@ -8,6 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from bridge.config import load_config
 from bridge.core.model.partitioners import KEY_HASHES
+from bridge.errors import OperatorError
 from bridge.ops.audit import topics as audited_topics
 from bridge.projections import MemoryStore, Projection
 from tests.hostile.relays import Relay, draw_kill_point
@@ -278,7 +279,7 @@ def test_re_anchoring_reads_no_topic_of_another_application(
     assert outbox.consumed() == outbox.written
 
 
-def test_a_projection_skips_the_pollers_records(on_postgres):
+def test_a_projection_skips_the_pollers_records_only_if_its_start_says_so(on_postgres):
     outbox, applied = on_postgres, []
 
     async def apply(event, _tx):
@@ -290,8 +291,14 @@ def test_a_projection_skips_the_pollers_records(on_postgres):
     outbox.configure_for(log=True, topics=_CRC32)
     outbox.bridge.call("init")
     outbox.drain()
-    projection = Projection("totals", [outbox.topic], apply, MemoryStore())
-    catch_up(projection, load_config(outbox.bridge.config, {}))
+    config = load_config(outbox.bridge.config, {})
+    with pytest.raises(OperatorError, match="begins with records of a poller"):
+        catch_up(Projection("totals", [outbox.topic], apply, MemoryStore()), config)
+    applied.clear()
+    projection = Projection(
+        "totals", [outbox.topic], apply, MemoryStore(), start="earliest-available"
+    )
+    catch_up(projection, config)
     assert applied == ["k1"]
 
 

@@ -24,7 +24,7 @@ T = TypeVar("T")
 _SESSION_MS = 6_000.0
 _HEARTBEAT_S = 0.5
 _ROUND_PAUSE_S = 0.02
-_FETCH_WAIT_S = 0.1
+_FETCH_WAIT_MS = 100
 
 
 class SimTopics:
@@ -69,16 +69,23 @@ class SimConsumer:
     """A group member that revokes all partitions in each rebalance, as the real client does.
 
     Args:
-        places: all partitions that the group may assign, in the coordinator's order.
+        lanes: all partitions that the group may assign, in the coordinator's units and order.
+        rewritten: changes each record that is fetched.
     """
 
     group, problem = "totals", None
 
     def __init__(
-        self, group: Coordinator, places: Sequence[PartitionId], link: BrokerLink, owner: str
+        self,
+        group: Coordinator,
+        lanes: Sequence[Sequence[PartitionId]],
+        link: BrokerLink,
+        owner: str,
+        rewritten: Callable[[InboundRecord], InboundRecord] = lambda record: record,
     ) -> None:
         self._group = group
-        self._places = places
+        self._lanes = lanes
+        self._rewritten = rewritten
         self._link = link
         self._owner = owner
         self._topics: Collection[str] = ()
@@ -101,7 +108,7 @@ class SimConsumer:
             with suppress(BrokerError):
                 await self._request(lambda: self._group.leave(number))
 
-    def subscribe(self, topics: Collection[str]) -> None:
+    def subscribe(self, topics: Collection[str], _lanes: object = ()) -> None:
         self._topics = topics
 
     def assigned(self) -> Collection[PartitionId]:
@@ -113,7 +120,7 @@ class SimConsumer:
         return place in self._given
 
     async def fetch(
-        self, places: Collection[PartitionId], max_records: int
+        self, places: Collection[PartitionId], max_records: int, wait_ms: int = _FETCH_WAIT_MS
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         wanted = {place: self._positions[place] for place in places if place in self._positions}
         with _translated():
@@ -125,7 +132,7 @@ class SimConsumer:
                 if records:
                     fetched[place] = records
         if not fetched:
-            await asyncio.sleep(_FETCH_WAIT_S)
+            await asyncio.sleep(wait_ms / 1000)
         return fetched
 
     def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
@@ -144,7 +151,7 @@ class SimConsumer:
         for (topic, partition), begin in wanted.items():
             stable = self._link.stable(topic, partition)
             records = [
-                _inbound(topic, r)
+                self._rewritten(_inbound(topic, r))
                 for r in self._link.committed(topic, partition)
                 if begin <= r.offset < stable
             ][:max_records]
@@ -173,7 +180,7 @@ class SimConsumer:
             await asyncio.sleep(_ROUND_PAUSE_S)
             if await self._request(lambda: self._group.heartbeat(number)):
                 return  # another round has begun
-        self._given = tuple(self._places[index] for index in sorted(given))
+        self._given = tuple(place for index in sorted(given) for place in self._lanes[index])
         self._listener.assigned()
 
     async def _heartbeat(self) -> None:

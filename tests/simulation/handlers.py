@@ -9,7 +9,8 @@ from typing import Any
 from bridge.envelope.inbound import Event
 from tests.simulation.network import NetworkModel
 from tests.simulation.plan import Plan, RandomStreams
-from tests.simulation.read_model_oracle import Replayed
+from tests.simulation.read_model_oracle import ALL_TOPICS, Delivered
+from tests.simulation.second_lives import journal_number
 
 __all__ = ["DeadlockError", "Handlers"]
 
@@ -56,9 +57,12 @@ class Handlers:
         await asyncio.sleep(self._network.handling_ms() / 1000)
 
     def _append(self, event: Event, tx: dict[Any, Any]) -> None:
-        row, key = (event.topic, event.persistence_id), (event.persistence_id, event.sequence_nr)
-        number = Replayed(event.sequence_nr) if event.replayed else event.sequence_nr
-        tx[row] = (*tx.get(row, ()), number)
+        number = Delivered(journal_number(event))
+        number.sequence_nr, number.late = event.sequence_nr, event.late
+        number.replayed = event.replayed
+        for row in (event.topic, event.persistence_id), (ALL_TOPICS, event.persistence_id):
+            tx[row] = (*tx.get(row, ()), number)
+        key = (event.persistence_id, event.sequence_nr)
         if self._is_bad(key):
             self._counts["bad_event"] += 1
             raise ValueError("this event cannot be applied for a while")

@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Container, Iterable
 from dataclasses import dataclass, field
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
@@ -23,7 +23,7 @@ from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import OutboundRecord
 from tests.doubles.journals.database import StoredRow
 from tests.doubles.kafka.broker import StoredRecord
-from tests.simulation.read_model_oracle import ReadModelOracle, Rows
+from tests.simulation.read_model_oracle import ALL_TOPICS, ReadModelOracle, Rows
 
 __all__ = ["POISONED", "SUBSCRIBED", "ExpectedRow", "InvariantError", "Oracle", "topic_of"]
 
@@ -80,6 +80,7 @@ class Oracle:
         ordered: the journal's ordering puts causes before effects.
         counts_events: a row's sequence number is its position among all rows of the log.
         compacted: the topics in which a key's last record must be its latest event.
+        created_again: the entities whose sequence numbers repeat where a projection reads them.
 
     Attributes:
         failure: the first violated guarantee.
@@ -97,6 +98,7 @@ class Oracle:
         ordered: bool,
         counts_events: bool = False,
         compacted: tuple[str, ...] = (),
+        created_again: Container[str] = (),
     ) -> None:
         self.compacted = compacted
         self._counts_events = counts_events
@@ -110,7 +112,7 @@ class Oracle:
         self.pending: dict[int, StoredRow] = {}
         self.rows: dict[int, ExpectedRow] = {}
         self.parked = ParkedLedger()
-        self.read_model = ReadModelOracle(counts, self.require)
+        self.read_model = ReadModelOracle(counts, self.require, created_again)
         self._places: dict[int, tuple[int, int]] = {}
         self._seen: set[tuple[str, str, int]] = set()
         self._owed: set[tuple[str, int]] = set()
@@ -268,7 +270,8 @@ class Oracle:
             self._check_causes(row, topic, partition, where)
         row.published.add(topic)
         if topic == _taken_from(row):
-            self.read_model.publish(topic, *row.key)
+            was_hidden = (topic, row.number) in self._owed
+            self.read_model.publish(topic, *row.key, was_hidden or LATE_HEADER in record.headers)
         if row.topics == row.published:
             self.pending.pop(row.number, None)
             self._counts["rows_published"] += 1
@@ -279,7 +282,7 @@ class Oracle:
         sent = int(dict(record.headers)["ce_sequence"])
         self.require(sent == number, f"{where}: has sequence number {sent}")
         late = LATE_HEADER in record.headers
-        head = self._heads.get(entity, 0)
+        head = self._heads.get(entity, -1)
         self.require(late or number > head, f"{where}: after sequence number {head} of its entity")
         is_older = number < head and record.topic in self.compacted
         self.require(not is_older, f"{where}: an older state after that of {head}")
@@ -359,7 +362,7 @@ class Oracle:
             pid, number = row.key
             for topic in row.topics.intersection(self.compacted) - row.published:
                 partition = self._entity_partition.get((topic, pid))
-                if self._heads.get((topic, partition, pid), 0) > number:
+                if self._heads.get((topic, partition, pid), -1) > number:
                     row.topics -= {topic}
                     self._counts["superseded"] += 1
             if row.topics == row.published:
@@ -397,12 +400,18 @@ class Oracle:
                 continue
             if row.durable and (topic := _taken_from(row)):
                 numbers[topic, row.key[0]].add(row.key[1])
+                numbers[ALL_TOPICS, row.key[0]].add(row.key[1])
         return {key: tuple(sorted(found)) for key, found in numbers.items()}
 
     def require_fold(self, rows: Rows) -> None:
-        """Check the final read model. After inversions, the topics' order is the right one."""
-        if self._inversions:
-            rows = {key: tuple(sorted(numbers)) for key, numbers in rows.items()}
+        """Check the final read model. An entity with a late event may have another order."""
+        with_late = {
+            entity for (_, entity), numbers in rows.items() if any(n.late for n in numbers)
+        }
+        rows = {
+            key: tuple(sorted(numbers)) if key[1] in with_late else numbers
+            for key, numbers in rows.items()
+        }
         self.require(rows == self.fold(), f"the read model is {rows}, not {self.fold()}")
 
     @property

@@ -46,6 +46,8 @@ FAULTS = (
     "other_producers",
     "compaction",
     "snapshots",
+    "from_zero",
+    "created_again",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
@@ -55,12 +57,15 @@ PROJECTION_FAULTS = frozenset({"handler_error", "bad_event", "reset"})
 SWITCH_OVERS = frozenset({"switch_over", "failover"})
 """Promotions of a standby: with all durable transactions, and without the last few."""
 
+_NUMBERINGS = frozenset({"from_zero", "created_again"})
+"""Sequence numbers that start at 0, and that start again. They need a projection."""
+
 _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change the guarantees or the course of a run, with their share of the plans."""
 
 _APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"} | {
     name: f"with_{name}"
-    for name in PROJECTION_FAULTS | SWITCH_OVERS | {"other_producers", "compaction"}
+    for name in PROJECTION_FAULTS | SWITCH_OVERS | {"other_producers", "compaction"} | _NUMBERINGS
 }
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
@@ -135,7 +140,7 @@ class Plan:
 
     def with_plain_projection(self) -> "Plan":
         """Return the plan with a per-event handler that never fails, and without resets."""
-        return replace(self, faults=self.faults - PROJECTION_FAULTS, handler="event")
+        return replace(self, faults=self.faults - PROJECTION_FAULTS - _NUMBERINGS, handler="event")
 
     def on_one_primary(self) -> "Plan":
         """Return the plan without switch-overs."""
@@ -157,6 +162,17 @@ class Plan:
     def deletes(self) -> bool:
         """Whether the writers delete events after snapshots, before and after `bridge init`."""
         return "snapshots" in self.faults and self.ordering in BY_HEADS
+
+    @property
+    def first_number(self) -> int:
+        """The sequence number of each entity's first event. Stores with heads count from 1."""
+        is_free = self.projections and self.ordering not in (*BY_HEADS, *UNNUMBERED)
+        return 0 if is_free and "from_zero" in self.faults else 1
+
+    @property
+    def has_dead_letters(self) -> bool:
+        """Whether events may fail for good, so that an operator must retry them."""
+        return bool(self.faults & {"bad_event", "created_again", "lost_marks"})
 
     @property
     def compacted(self) -> tuple[str, ...]:

@@ -6,12 +6,14 @@ from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock, patch
 
-from bridge.core.projection.offsets import PartitionOwnership
+from bridge.core.projection.merge import Lane
+from bridge.core.projection.offsets import AppliedEvents, PartitionOwnership
 from bridge.envelope.subscription import Subscription
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import DeadLetter, entity_of
 from bridge.projections.stores.memory import MemoryControl, MemoryStore
 from bridge.projections.worker.applier import Applier
+from bridge.projections.worker.lanes import LaneFinder
 from tests.simulation.mutation import Mutation
 
 __all__ = ["PROJECTION_MUTATIONS"]
@@ -29,7 +31,26 @@ def _no_fence_between_workers() -> AbstractContextManager[object]:
 
 
 def _taken_from_each_topic() -> AbstractContextManager[object]:
-    return patch.object(Subscription, "takes", lambda subscription, event: True)  # noqa: ARG005
+    return patch.object(Subscription, "takes", lambda *_: True)
+
+
+def _topics_not_merged() -> AbstractContextManager[object]:
+    return patch.object(LaneFinder, "lanes", AsyncMock(return_value=[]))
+
+
+def _no_look_ahead() -> AbstractContextManager[object]:
+    return patch.object(Lane, "_is_cleared", lambda *_: True)
+
+
+def _duplicates_told_by_number() -> AbstractContextManager[object]:
+    return patch("bridge.core.projection.offsets.has_digest", lambda *_: True)
+
+
+def _number_zero_dropped() -> AbstractContextManager[object]:
+    is_new = AppliedEvents.is_new
+    return patch.object(
+        AppliedEvents, "is_new", lambda known, event: event.sequence_nr > 0 and is_new(known, event)
+    )
 
 
 def _no_waiting_after_dead_letter() -> AbstractContextManager[object]:
@@ -108,6 +129,10 @@ PROJECTION_MUTATIONS = (
         _no_waiting_after_dead_letter,
         world=_world("bad_event", handler="batch"),
     ),
+    Mutation("topics-not-merged", 20, _topics_not_merged, world=_world("crash")),
+    Mutation("no-look-ahead", 50, _no_look_ahead, world=_world("crash", "slow")),
+    Mutation("duplicates-by-number", 20, _duplicates_told_by_number, world=_world("created_again")),
+    Mutation("number-zero-dropped", 20, _number_zero_dropped, world=_world("from_zero")),
     Mutation("dead-letter-taken-twice", 50, _dead_letter_taken_twice, world=_world("bad_event")),
     Mutation("dead-letters-dropped", 20, _dead_letters_dropped, world=_world("bad_event")),
     Mutation("reset-keeps-dedupe-state", 20, _reset_keeps_dedupe_state, world=_world("reset")),

@@ -22,6 +22,7 @@ from tests.simulation.processes import SimProcess
 from tests.simulation.read_model import PROJECTION, StoreLink
 from tests.simulation.read_model_oracle import ReadModelOracle
 from tests.simulation.repairing import RepairProcess
+from tests.simulation.second_lives import SecondLives
 
 __all__ = ["ProjectionProcess", "Projections"]
 
@@ -77,6 +78,7 @@ class Projections:
         oracle: ReadModelOracle,
         network: NetworkModel,
         partitions: int,
+        lives: SecondLives,
         counts: Counter[str],
     ) -> None:
         self._plan = plan
@@ -86,7 +88,8 @@ class Projections:
         self._group = group
         self._oracle = oracle
         self._network = network
-        self._places = places(partitions)
+        self._lanes = [[(topic_of(tag), p) for tag in SUBSCRIBED] for p in range(partitions)]
+        self._lives = lives
         self._counts = counts
         self.store = _UnisolatedStore()
         self._started = 0
@@ -127,7 +130,7 @@ class Projections:
             store=StoreLink(self.store, self._oracle, self._network, process),
             attempts=2 if "bad_event" in faults else 5,
             batch_max_records=7,
-            on_error="dead_letter" if "bad_event" in faults else "stop",
+            on_error="dead_letter" if self._plan.has_dead_letters else "stop",
             on_reset=self._handlers.clear,
         )
 
@@ -138,12 +141,7 @@ class Projections:
         return Worker(
             projection,
             self._subscription,
-            SimConsumer(self._group, self._places, link, process.name),
+            SimConsumer(self._group, self._lanes, link, process.name, self._lives.renumbered),
             topics,
             PartitionClaimer(projection, topics, logs),
         )
-
-
-def places(partitions: int) -> list[tuple[str, int]]:
-    """Return the partitions to assign, in the coordinator's order."""
-    return [(topic_of(tag), number) for tag in SUBSCRIBED for number in range(partitions)]

@@ -61,9 +61,11 @@ class StoreLink:
         await self._travel()
         return await self._back(await self._store.claim(key, topic_id, initial))
 
-    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
+    async def known(
+        self, key: PartitionKey, entities: Iterable[EntityKey], beside: Sequence[str] = ()
+    ) -> AppliedEvents:
         await self._travel()
-        return await self._back(await self._store.known(key, entities))
+        return await self._back(await self._store.known(key, entities, beside))
 
     def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]

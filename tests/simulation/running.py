@@ -39,6 +39,8 @@ _SHOWN = (
     ("superseded", "late events left out of compacted topics"),
     ("snapshots", "deletions after a snapshot"),
     ("deleted_unpublished", "events deleted before they were published"),
+    ("from_zero", "events with the number 0"),
+    ("created_again", "events that repeated a number"),
     ("database_crash", "database crashes"),
     ("clock_jump", "clock jumps"),
     ("late_commit", "late commits"),

@@ -71,7 +71,8 @@ class _SimConsumers(ConsumerSubject):
         self._link = BrokerLink(cast("SimBroker", kafka.broker), network, self._process)
 
     def consumer(self) -> SimConsumer:
-        return SimConsumer(self._coordinator, self.places, self._link, "consumer")
+        lanes = [[place] for place in self.places]
+        return SimConsumer(self._coordinator, lanes, self._link, "consumer")
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
         loop = SimLoop(self._scheduler, self._process)

@@ -13,9 +13,10 @@ from tests.simulation.network import NetworkModel
 from tests.simulation.oracle import InvariantError, Oracle
 from tests.simulation.plan import BY_HEADS, PROJECTION_FAULTS, UNNUMBERED, Plan, RandomStreams
 from tests.simulation.processes import ProcessSlots, SimProcess
-from tests.simulation.projections import Projections, places
+from tests.simulation.projections import Projections
 from tests.simulation.relays import PARTITIONS, Relays
 from tests.simulation.scheduler import Fiber, Process, Scheduler
+from tests.simulation.second_lives import SecondLives
 from tests.simulation.sim_operator import Operator
 from tests.simulation.writers import Writers
 
@@ -55,6 +56,7 @@ class World:
         self._steps = self.trace = 0
         self._flush_at_ms = 0.0
         shards = max(1, plan.shards)
+        lives = SecondLives(plan, streams)
         self.oracle = Oracle(
             self.counts,
             inversions="inversion" in plan.faults and plan.ordering not in UNNUMBERED,
@@ -62,6 +64,7 @@ class World:
             ordered=plan.ordering not in BY_HEADS,
             counts_events=plan.ordering in UNNUMBERED,
             compacted=plan.compacted,
+            created_again=lives,
         )
         self._broker = SimBroker(self.oracle, streams.of("markers"), self.counts)
         self._database = (CountingDatabase if plan.ordering == "counter" else SimDatabase)(
@@ -71,7 +74,7 @@ class World:
         partitions = PARTITIONS[shards]
         self._groups = (
             Coordinator(shards, streams.of("mixing"), reachable),
-            Coordinator(len(places(partitions)), streams.of("mixing_projections"), reachable),
+            Coordinator(partitions, streams.of("mixing_projections"), reachable),
         )
         self._scheduler = Scheduler(streams.of("scheduler"), self._advance)
         self._network = NetworkModel(plan, streams, self._scheduler, self.counts)
@@ -95,6 +98,7 @@ class World:
             self.oracle.read_model,
             self._network,
             partitions,
+            lives,
             self.counts,
         )
         self._read_model = projections.store
@@ -103,7 +107,7 @@ class World:
         self._projection_slots = ProcessSlots(
             plan.projections, projections.start, streams.of("projection_starts")
         )
-        operators = plan.projections if plan.faults & {"bad_event", "reset"} else 0
+        operators = plan.projections if plan.has_dead_letters or "reset" in plan.faults else 0
         self._repair_slots = ProcessSlots(
             operators, projections.start_operator, streams.of("operator_starts")
         )

@@ -99,7 +99,9 @@ class Writers:
     def next_number(self, entity: str) -> int:
         """The entity's next sequence number, as the journal shows it."""
         taken = [s.row[1] for s in self._database.rows() if s.row[0] == entity]
-        return max(taken, default=0) + 1
+        number = max(taken) + 1 if taken else self._plan.first_number
+        self._counts["from_zero"] += number == 0
+        return number
 
     def insert(self, tx: MemoryTransaction, entity: str, number: int, rng: Random) -> None:
         """Insert an event, caused by what can be seen."""

@@ -7,9 +7,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
+from bridge.core.projection.digests import UNKNOWN, extended, has_digest, may_have_forgotten
+
 __all__ = [
     "DEDUPE_WINDOW_OFFSETS",
     "AppliedEvents",
+    "EntityHead",
     "EntityKey",
     "IncomingEvent",
     "PartitionKey",
@@ -45,13 +48,22 @@ class IncomingEvent(NamedTuple):
     """An event that is about to be applied.
 
     Attributes:
-        late: the record is marked as out of order for its entity.
+        late: it is out of order for its entity.
+        digests: its own; from `AppliedEvents.add`, with those of the row that it replaces.
     """
 
     key: EntityKey
     sequence_nr: int
     late: bool
     offset: int
+    digests: bytes = UNKNOWN
+
+
+class EntityHead(NamedTuple):
+    """An entity's last sequence number in a topic, not counting late events, and its digests."""
+
+    sequence_nr: int
+    digests: bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,11 +118,12 @@ class PartitionOwnership:
 
 
 class AppliedEvents:
-    """Duplicate detection by the sequence numbers that were applied.
+    """What a projection has applied of some entities, as one of its topics needs to know it.
 
     Args:
-        heads: the last sequence number of each entity, not counting late events.
-        late: the late events that were applied.
+        heads: those in this topic.
+        late: the digests of this topic's late events, by entity and sequence number.
+        elsewhere: each entity's last sequence number in the journal's other topics.
 
     Attributes:
         waiting: the entities that have dead letters, in any topic. Those count as applied here.
@@ -118,28 +131,49 @@ class AppliedEvents:
 
     def __init__(
         self,
-        heads: Mapping[EntityKey, int],
-        late: Iterable[tuple[EntityKey, int]],
+        heads: Mapping[EntityKey, EntityHead],
+        late: Mapping[tuple[EntityKey, int], bytes],
         waiting: Iterable[EntityKey] = (),
+        elsewhere: Iterable[tuple[EntityKey, int]] = (),
     ):
         self.waiting = frozenset(waiting)
-        self._heads = dict(heads)
-        self._late = set(late)
+        self._heads: dict[EntityKey, tuple[int, bytes]] = dict(heads)
+        self._late = dict(late)
+        self._last = {key: head.sequence_nr for key, head in heads.items()}
+        for key, sequence_nr in elsewhere:
+            self._last[key] = max(sequence_nr, self._last.get(key, sequence_nr))
 
     def is_new(self, event: IncomingEvent) -> bool:
-        """Return whether the event is new, and remember it.
+        """Return False if the same event was applied; its sequence number alone does not tell."""
+        key, sequence_nr, late, _, own = event
+        as_late = self._late.get((key, sequence_nr)) if self._late else None
+        if as_late and (has_digest(as_late, own) or may_have_forgotten(as_late, sequence_nr, own)):
+            return False
+        head = self._heads.get(key)
+        if head is None or sequence_nr > head[0]:
+            return True
+        # A late event is expected below the head, so there only its digest counts.
+        is_forgotten = not late and may_have_forgotten(head[1], sequence_nr, own)
+        return not (is_forgotten or has_digest(head[1], own))
 
-        A sequence number at or below the entity's last one is a duplicate. A record marked late is
-        a duplicate only if the same late event was applied before.
-        """
-        key, sequence_nr, late, _ = event
-        if is_ahead := sequence_nr > self._heads.get(key, 0):
-            self._heads[key] = sequence_nr
-        if not late:
-            return is_ahead
-        is_new = (key, sequence_nr) not in self._late
-        self._late.add((key, sequence_nr))
-        return is_new
+    def overtaken_by(self, event: IncomingEvent) -> int | None:
+        """Return the entity's last number, if an event that is not marked late fails to pass it."""
+        last = self._last.get(event.key)
+        return None if last is None or event.sequence_nr > last or event.late else last
+
+    def add(self, event: IncomingEvent) -> IncomingEvent:
+        """Remember a new event that is not overtaken, and return it as it is to be stored."""
+        key, sequence_nr, late, offset, digests = event
+        if late:
+            if before := self._late.get((key, sequence_nr)):
+                digests = extended(before, sequence_nr, digests)
+            self._late[key, sequence_nr] = digests
+        else:
+            if head := self._heads.get(key):
+                digests = extended(head[1], head[0], digests)
+            self._heads[key] = (sequence_nr, digests)
+            self._last[key] = sequence_nr
+        return IncomingEvent(key, sequence_nr, late, offset, digests)
 
 
 def eviction_offset(from_offset: int, to_offset: int) -> int | None:

@@ -7,6 +7,8 @@ from typing import Any
 
 from django.db import migrations, models
 
+from bridge.clock import wall_clock_ms
+from bridge.core.projection.digests import forgotten
 from bridge.django.fields import BytesField
 
 __all__ = ["Migration"]
@@ -30,6 +32,11 @@ def _tables(_apps: object, editor: Any) -> None:
     from bridge.django.schema import migrate_projection_tables  # noqa: PLC0415 - slow
 
     migrate_projection_tables(editor.connection, "0003")
+    with editor.connection.cursor() as cursor:  # as `add_missing_columns` does
+        cursor.execute(
+            "UPDATE bridge_projection_heads SET digests = %s WHERE digests IS NULL",
+            [forgotten(wall_clock_ms())],
+        )
 
 
 class Migration(migrations.Migration):

@@ -23,6 +23,7 @@ from bridge.kafka.client.aiokafka_adapter import (
 from bridge.kafka.client.deadline import STOP_GRACE_S
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.lane_assignor import LaneAssignor
 from bridge.kafka.consume.read_watch import ReadWatch
 
 __all__ = ["GroupConsumer", "RebalanceListener", "client_options"]
@@ -76,6 +77,7 @@ class GroupConsumer:
         self._properties = client_options(settings.properties, settings.bootstrap_servers)
         self._consumer: Any = None
         self._listener: _Rebalances | None = None
+        self._assignor = LaneAssignor()
         self._served: set[PartitionId] = set()
         self._offsets: Mapping[PartitionId, int] = {}
         self._mirrored: Mapping[PartitionId, int] = {}
@@ -96,6 +98,7 @@ class GroupConsumer:
         self._consumer = MarkerTolerantConsumer(
             bootstrap_servers=self._settings.addresses,
             group_id=self.group,
+            partition_assignment_strategy=[self._assignor],
             isolation_level="read_committed",
             enable_auto_commit=False,
             auto_offset_reset="none",
@@ -131,8 +134,11 @@ class GroupConsumer:
                     async with asyncio.timeout(STOP_GRACE_S):
                         await self._consumer.stop()
 
-    def subscribe(self, topics: Collection[str]) -> None:
-        """Replace the subscription with these topics."""
+    def subscribe(
+        self, topics: Collection[str], lanes: Sequence[Sequence[PartitionId]] = ()
+    ) -> None:
+        """Replace the subscription, and rebalance. A lane's partitions go to one member."""
+        self._assignor.lanes = lanes
         self._consumer.subscribe(list(topics), listener=self._listener)
 
     def assigned(self) -> Collection[PartitionId]:
@@ -148,9 +154,9 @@ class GroupConsumer:
         return True
 
     async def fetch(
-        self, partitions: Collection[PartitionId], max_records: int
+        self, partitions: Collection[PartitionId], max_records: int, wait_ms: int = _FETCH_WAIT_MS
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
-        """Return committed records of these partitions, in order; empty after a short wait.
+        """Return committed records of these partitions, in order; empty after `wait_ms`.
 
         Partitions take turns. Without any, it only keeps the membership alive.
 
@@ -163,7 +169,7 @@ class GroupConsumer:
         found = await self._fetch(others, max_records, 0) if self._served and others else {}
         if not found:
             self._served.clear()
-            found = await self._fetch(partitions, max_records, _FETCH_WAIT_MS)
+            found = await self._fetch(partitions, max_records, wait_ms)
         self._served.update(found)
         return found
 

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
+from bridge.core.projection.digests import forgotten
 from bridge.core.projection.offsets import (
     DEDUPE_WINDOW_OFFSETS,
     EntityKey,
@@ -150,10 +151,11 @@ class Rebuild:
             if tp not in self._cut.logs:
                 continue  # the topic was deleted
             claim = await self._claim(tp)
+            offset = claim.next_offset - 1
             while some := list(islice(heads, _HEADS_AT_ONCE)):
                 seen = [
-                    IncomingEvent(EntityKey(source, pid), number, False, claim.next_offset - 1)
-                    for *_, pid, number in some
+                    IncomingEvent(EntityKey(source, pid), number, False, offset, forgotten(time_ms))
+                    for *_, pid, number, time_ms in some
                 ]
                 async with self._store.advance(claim, claim.next_offset, seen):
                     pass

@@ -31,14 +31,14 @@ WHERE pid = ? AND seq = ? AND due
 
 _UNREAD = "FROM keys LEFT JOIN events USING (pid, seq) WHERE due AND events.rowid IS NULL"
 
-# A worker drops a record that repeats an event from before the entity's last applied one.
+# A record from before its entity's last applied event must be a duplicate, or it would fail.
 _LEAVE_TO_TOPICS = """
 WITH kept AS (
-    SELECT pid, topic, max(seq) AS head FROM events LEFT JOIN later USING (pid, seq, topic)
-    WHERE pid IN (SELECT pid FROM later) AND late IS NULL GROUP BY pid, topic)
+    SELECT pid, max(seq) AS head FROM events LEFT JOIN later USING (pid, seq, topic)
+    WHERE pid IN (SELECT pid FROM later) AND topic IS NOT NULL AND late IS NULL GROUP BY pid)
 DELETE FROM events WHERE rowid IN (
     SELECT events.rowid
-    FROM later CROSS JOIN events USING (pid, seq, topic) LEFT JOIN kept USING (pid, topic)
+    FROM later CROSS JOIN events USING (pid, seq, topic) LEFT JOIN kept USING (pid)
     WHERE late OR head IS NULL OR seq > head)
 """
 
@@ -162,10 +162,10 @@ class EventSpool(TempDatabase):
                 break
         return found
 
-    def heads(self) -> Iterator[tuple[str, int, bytes, int]]:
-        """Yield topic, partition, entity and its last sequence number there, in this order."""
+    def heads(self) -> Iterator[tuple[str, int, bytes, int, int]]:
+        """Yield topic, partition, entity, and its last number and time there, in this order."""
         return self._select(
-            "SELECT topic, part, pid, max(seq) FROM events WHERE topic IS NOT NULL "
+            "SELECT topic, part, pid, max(seq), max(time) FROM events WHERE topic IS NOT NULL "
             "GROUP BY topic, part, pid ORDER BY topic, part, pid"
         )
 

@@ -9,7 +9,7 @@ import bridge
 from bridge.drivers.engines import MYSQL_PACKAGES
 from bridge.envelope.inbound import MalformedRecordError
 from bridge.projections.handlers.sessions import flush_location
-from bridge.projections.stores.base import ConflictError, HandlerMisuseError
+from bridge.projections.stores.base import ConflictError, HandlerMisuseError, OutOfOrderError
 
 __all__ = ["cause_of"]
 
@@ -29,7 +29,7 @@ _INSTALLED = ("site-packages", "dist-packages")
 
 def cause_of(error: BaseException) -> str:
     """Return an error's type, the line of the user's code that caused it, and its SQLSTATE."""
-    if isinstance(error, HandlerMisuseError | MalformedRecordError):
+    if isinstance(error, HandlerMisuseError | MalformedRecordError | OutOfOrderError):
         return str(error)
     if isinstance(error, ConflictError):
         return error.what

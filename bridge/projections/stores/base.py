@@ -31,6 +31,7 @@ __all__ = [
     "GuardedStore",
     "HandlerMisuseError",
     "OffsetStore",
+    "OutOfOrderError",
     "OutageError",
     "causes",
     "is_conflict",
@@ -49,6 +50,17 @@ class ClaimLostError(Exception):
 
 class HandlerMisuseError(Exception):
     """A handler did something that would lose its effects. The message quotes no event."""
+
+
+class OutOfOrderError(Exception):
+    """An event is no duplicate, and its entity has had its sequence number or a higher one."""
+
+    def __init__(self, last: int) -> None:
+        super().__init__(
+            f"its entity has reached sequence number {last} with other events, so it was created "
+            "again, or this event was overtaken; on_error='dead_letter' keeps the event, and "
+            "`bridge projection dlq retry` then applies it as late"
+        )
 
 
 class OutageError(Exception):
@@ -150,8 +162,14 @@ class OffsetStore(Protocol[Tx_co]):
             initial: the offset to start at if the partition has no row yet.
         """
 
-    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
-        """Return the events of these entities that were applied from the partition's topic."""
+    async def known(
+        self, key: PartitionKey, entities: Iterable[EntityKey], beside: Sequence[str] = ()
+    ) -> AppliedEvents:
+        """Return the events of these entities that were applied from the partition's topic.
+
+        Args:
+            beside: the topics in which only their last sequence numbers are wanted.
+        """
 
     def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]

@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 
 from bridge.core.projection.offsets import (
     AppliedEvents,
+    EntityHead,
     EntityKey,
     IncomingEvent,
     PartitionKey,
@@ -66,6 +67,7 @@ class _Applied(NamedTuple):
     sequence_nr: int
     partition: int
     offset: int
+    digests: bytes
 
 
 class _MemoryLocks(BatchLocks):
@@ -141,20 +143,28 @@ class MemoryStore:
             key, stored.epoch, stored.next_offset, stored.topic_id, stored.leader_epoch
         )
 
-    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
+    async def known(
+        self, key: PartitionKey, entities: Iterable[EntityKey], beside: Sequence[str] = ()
+    ) -> AppliedEvents:
         wanted = set(entities)
         heads = {
-            entity: self._heads[key.projection, key.topic, entity].sequence_nr
+            entity: EntityHead(head.sequence_nr, head.digests)
             for entity in wanted
-            if (key.projection, key.topic, entity) in self._heads
+            if (head := self._heads.get((key.projection, key.topic, entity)))
         }
-        late = [
-            (entity, number)
-            for projection, topic, entity, number in self._late
+        late = {
+            (entity, number): applied.digests
+            for (projection, topic, entity, number), applied in self._late.items()
             if (projection, topic) == key[:2] and entity in wanted
-        ]
+        }
         waiting = (entity for entity in wanted if self.control.is_waiting(key.projection, entity))
-        return AppliedEvents(heads, late, waiting)
+        elsewhere = (
+            (entity, head.sequence_nr)
+            for entity in wanted
+            for topic in beside
+            if (head := self._heads.get((key.projection, topic, entity)))
+        )
+        return AppliedEvents(heads, late, waiting, elsewhere)
 
     @asynccontextmanager
     async def advance(
@@ -291,7 +301,7 @@ class MemoryStore:
     def _remember(self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]) -> None:
         projection, topic, partition = claim.key
         for event in seen:
-            applied = _Applied(event.sequence_nr, partition, event.offset)
+            applied = _Applied(event.sequence_nr, partition, event.offset, event.digests)
             if event.late:
                 self._late[projection, topic, event.key, event.sequence_nr] = applied
             else:

@@ -11,8 +11,10 @@ from typing import Any, Literal, Self, get_args
 from sqlalchemy import URL, Connection, StaticPool, Update, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
+from bridge.core.projection.digests import UNKNOWN
 from bridge.core.projection.offsets import (
     AppliedEvents,
+    EntityHead,
     EntityKey,
     IncomingEvent,
     PartitionKey,
@@ -26,7 +28,7 @@ from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, ClaimLostError
 from bridge.projections.stores.control import StoreControl
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, guard_of
-from bridge.projections.stores.dialects.base import HEAD, LATE
+from bridge.projections.stores.dialects.base import ELSEWHERE, HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
 from bridge.projections.stores.flush_marks import require_not_flushed
@@ -165,25 +167,30 @@ class SqlStore:
             await self._require_not_set_back(connection, key, row.next_offset)
         return PartitionOwnership(key, row.epoch, row.next_offset, row.topic_id, row.leader_epoch)
 
-    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
+    async def known(
+        self, key: PartitionKey, entities: Iterable[EntityKey], beside: Sequence[str] = ()
+    ) -> AppliedEvents:
         by_source: dict[str, dict[bytes, EntityKey]] = defaultdict(dict)
         for entity in entities:
             by_source[entity.source][entity.entity] = entity
-        heads: dict[EntityKey, int] = {}
-        late: list[tuple[EntityKey, int]] = []
+        heads: dict[EntityKey, EntityHead] = {}
+        late: dict[tuple[EntityKey, int], bytes] = {}
         waiting: list[EntityKey] = []
+        elsewhere: list[tuple[EntityKey, int]] = []
         database = self._database
         async with database.transaction("reading the last sequence numbers") as connection:
             for source, keys in by_source.items():
-                rows = await database.dialect.look_up(connection, key, source, list(keys))
-                for kind, found, number in rows:
+                rows = await database.dialect.look_up(connection, key, source, list(keys), beside)
+                for kind, found, number, digests in rows:
                     if kind == HEAD:
-                        heads[keys[found]] = number
+                        heads[keys[found]] = EntityHead(number, digests or UNKNOWN)
                     elif kind == LATE:
-                        late.append((keys[found], number))
+                        late[keys[found], number] = digests or UNKNOWN
+                    elif kind == ELSEWHERE:
+                        elsewhere.append((keys[found], number))
                     else:
                         waiting.append(keys[found])
-        return AppliedEvents(heads, late, waiting)
+        return AppliedEvents(heads, late, waiting, elsewhere)
 
     def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]

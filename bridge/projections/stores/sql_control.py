@@ -17,6 +17,7 @@ from typing import Any, Final
 from sqlalchemy import Row, Select, delete, func, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from bridge.core.projection.digests import UNKNOWN
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
 from bridge.envelope.inbound import Event
 from bridge.migrations.read_models import columns_of_format_6
@@ -160,6 +161,7 @@ class SqlControl:
             "entity": event and event.key.entity,
             "sequence_nr": event and event.sequence_nr,
             "late": event and event.late,
+            "digests": event and event.digests,
             "error": _storable(failure.error),
             "at_ms": failure.at_ms,
         }
@@ -460,7 +462,8 @@ def _failure(row: Row[Any]) -> PartitionFailure:
     event = None
     if row.entity is not None:
         entity = EntityKey(row.source, row.entity)
-        event = IncomingEvent(entity, row.sequence_nr, row.late, row.record_offset)
+        digests = row._mapping.get("digests") or UNKNOWN  # a reader may precede the migration
+        event = IncomingEvent(entity, row.sequence_nr, row.late, row.record_offset, digests)
     key = PartitionKey(row.projection, row.topic, row.partition)
     return PartitionFailure(key, row.record_offset, row.next_offset, event, row.error, row.at_ms)
 

@@ -47,7 +47,7 @@ class SqlHistory:
             key = PartitionKey(self._name, topic, 0)
             for source, ids in by_source.items():
                 rows = await self._dialect.look_up(self._connection, key, source, ids)
-                for kind, id_, number in rows:
+                for kind, id_, number, _ in rows:
                     entity = EntityKey(source, id_)
                     if kind == HEAD:
                         heads[entity] = max(number, heads.get(entity, number))

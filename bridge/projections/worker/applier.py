@@ -73,7 +73,6 @@ class Applier:
 
     Args:
         pause: waits for the given milliseconds, and returns True if partitions are being revoked.
-        before_drop: called with each record that counts as a duplicate; may raise to stop.
         is_releasing: whether partitions are being revoked.
         is_relayed: see `BatchBuilder`.
         has_peers: whether other workers own partitions.
@@ -91,7 +90,6 @@ class Applier:
         pause: Callable[[float], Awaitable[bool]],
         observer: WorkerObserver | None = None,
         decoder: PayloadDecoder | None = None,
-        before_drop: Callable[[InboundRecord], None] = lambda _: None,
         is_releasing: Callable[[], bool] = _never,
         is_relayed: Callable[[str], bool] = lambda _: False,
         has_peers: Callable[[], bool] = _never,
@@ -110,7 +108,6 @@ class Applier:
             subscription,
             self._observer,
             decoder or PayloadDecoder(),
-            before_drop,
             is_relayed,
         )
         self._deliverer = Deliverer(projection, on_slow=self._note_slow)
@@ -261,10 +258,10 @@ class Applier:
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
     ) -> _Progress:
         """Apply a batch, or the part of it before the first failure."""
-        if batch.malformed is not None:
+        if batch.refused is not None:
             self._observer.failed()
-            offset, problem = batch.malformed
-            return _Progress(claim, 0, Failure(index_of(chunk, offset), problem))
+            offset, error, refused = batch.refused
+            return _Progress(claim, 0, Failure(index_of(chunk, offset), error, item=refused))
 
         is_exact = self._projection.delivery == "exactly_once"
         deliver = self._exactly_once if is_exact else self._at_least_once

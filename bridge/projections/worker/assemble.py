@@ -58,7 +58,7 @@ def assemble_worker(
         PartitionClaimer(projection, topics, logs),
         observer,
         payload_decoder(config),
-        SwitchBarrier(projection, cursors_of, lambda topic: subscription.names_of(topic).key_hash),
+        SwitchBarrier(projection, cursors_of),
         has_relay,
     )
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from bridge.core.projection.digests import digests_of
 from bridge.core.projection.offsets import (
     AppliedEvents,
     EntityKey,
@@ -21,12 +22,14 @@ from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.json_null import is_json_null
 from bridge.envelope.subscription import Subscription
+from bridge.errors import OperatorError
 from bridge.logs import get_logger
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import OutOfOrderError
 from bridge.projections.worker.ports import WorkerObserver
 
-__all__ = ["BatchBuilder", "BatchItem", "EventBatch", "index_of", "log_fields"]
+__all__ = ["BatchBuilder", "BatchItem", "EventBatch", "Refusal", "index_of", "log_fields"]
 
 _log = get_logger("bridge.projection")
 
@@ -45,18 +48,26 @@ class BatchItem(NamedTuple):
     seen: IncomingEvent
 
 
+class Refusal(NamedTuple):
+    """A record that fails without a call of the handler; `item` is None if it is no event."""
+
+    offset: int
+    error: MalformedRecordError | OutOfOrderError
+    item: BatchItem | None = None
+
+
 class EventBatch(NamedTuple):
     """The new events among some records.
 
     Attributes:
         due: those for the handler.
         waiting: those that become dead letters.
-        malformed: the offset of the first record that is not an event, and why. It ends the batch.
+        refused: the first record that cannot be applied. It ends the batch.
     """
 
     due: list[BatchItem]
     waiting: list[BatchItem]
-    malformed: tuple[int, MalformedRecordError] | None
+    refused: Refusal | None
 
     def between(self, first: int, end: int) -> "EventBatch":
         """Return the part from offset `first` up to, and without, `end`."""
@@ -66,8 +77,8 @@ class EventBatch(NamedTuple):
                 bisect_left(items, first, key=_offset) : bisect_left(items, end, key=_offset)
             ]
 
-        malformed = self.malformed if self.malformed and self.malformed[0] < end else None
-        return EventBatch(part(self.due), part(self.waiting), malformed)
+        refused = self.refused if self.refused and self.refused.offset < end else None
+        return EventBatch(part(self.due), part(self.waiting), refused)
 
     @property
     def seen(self) -> list[IncomingEvent]:
@@ -83,7 +94,6 @@ class BatchBuilder:
     """Builds the batches of one worker.
 
     Args:
-        before_drop: called with each record that counts as a duplicate; may raise to stop.
         is_relayed: whether a topic gets a journal's events, so that the records of Debezium and
             other services there may be skipped; blocks.
     """
@@ -94,14 +104,13 @@ class BatchBuilder:
         subscription: Subscription,
         observer: WorkerObserver,
         decoder: PayloadDecoder,
-        before_drop: Callable[[InboundRecord], None],
         is_relayed: Callable[[str], bool],
     ) -> None:
         self._store = projection.store
+        self._needs_all = projection.start == "beginning"
         self._subscription = subscription
         self._observer = observer
         self._decoder = decoder
-        self._before_drop = before_drop
         self._is_relayed = is_relayed
         self._with_connector_records: set[PartitionKey] = set()
 
@@ -117,30 +126,42 @@ class BatchBuilder:
 
         Args:
             given_up: the offset of an event that has used up its attempts.
+
+        Raises:
+            OperatorError: the partition begins with records that cannot be applied.
         """
         key, replays = claim.key, claim.replays
-        items, malformed = await self._decoded(key, records)
+        items, refused = await self._decoded(claim, records)
         if replays and items and replays.covers(key.topic, key.partition, items[0].seen.offset):
             items = await self._with_replays(key, replays, items)
-        entities = {item.seen.key for item in items}
-        known = await self._store.known(key, entities) if entities else AppliedEvents({}, ())
-        batch, waiting = EventBatch([], [], malformed), set(known.waiting)
+        entities, beside = {item.seen.key for item in items}, self._subscription.beside(key.topic)
+        known = await self._store.known(key, entities, beside) if items else AppliedEvents({}, {})
+
+        batch, waiting, dropped = EventBatch([], [], refused), set(known.waiting), 0
         for item in items:
-            if not known.is_new(seen := item.seen):
-                self._before_drop(records[index_of(records, seen.offset)])
-            elif seen.offset == given_up or (waiting and seen.key in waiting):
+            if not known.is_new(item.seen):
+                dropped += 1
+                continue
+            last = known.overtaken_by(item.seen)
+            event, seen = item if last is None else _as_late(item)
+            added = _new(BatchItem, (event, known.add(seen)))
+            if seen.offset == given_up or (waiting and seen.key in waiting):
                 waiting.add(seen.key)
-                batch.waiting.append(item)
+                batch.waiting.append(added)
+            elif last is None:
+                batch.due.append(added)
             else:
-                batch.due.append(item)
-        if dropped := len(items) - len(batch.due) - len(batch.waiting):
+                batch = batch._replace(refused=Refusal(seen.offset, OutOfOrderError(last), added))
+                break
+        if dropped:
             self._observer.dropped(dropped)
             _log.warning("repetitions_dropped", number=dropped, **log_fields(key, records[0]))
         return batch
 
     async def _decoded(
-        self, key: PartitionKey, records: Sequence[InboundRecord]
-    ) -> tuple[list[BatchItem], tuple[int, MalformedRecordError] | None]:
+        self, claim: PartitionOwnership, records: Sequence[InboundRecord]
+    ) -> tuple[list[BatchItem], Refusal | None]:
+        key = claim.key
         items: list[BatchItem] = []
         journal, takes = self._subscription.journal_of(key.topic), self._subscription.takes
         tombstones = bool(self._subscription.names_of(key.topic).compacted)
@@ -150,19 +171,24 @@ class BatchBuilder:
                 event = decode(record, journal, self._decoder, tombstones=tombstones)
             except MalformedRecordError as e:
                 if not self._is_foreign(record):
-                    return items, (record.offset, e)
+                    return items, Refusal(record.offset, e)
                 # It lacks the type and sequence number of an event.
-                if key not in self._with_connector_records:
-                    if not await asyncio.to_thread(self._is_relayed, key.topic):
-                        return items, (record.offset, _foreign_topic(journal))
+                is_known = key in self._with_connector_records
+                if not is_known and not await asyncio.to_thread(self._is_relayed, key.topic):
+                    return items, Refusal(record.offset, _foreign_topic(journal))
+                if self._needs_all and claim.next_offset == 0 and record is records[0]:
+                    raise _foreign_beginning(key) from None
+                if not is_known:
                     self._with_connector_records.add(key)
                     _log.warning("connector_records_skipped", **log_fields(key, record))
                 continue
             if null_deletes and is_json_null(event.payload, event.content_type):
                 event = replace(event, deleted=True)
-            if takes(event):
+            if takes(event.topic, event.tags):
+                number = event.sequence_nr
                 entity = _new(EntityKey, (event.source, event.persistence_id.encode()))
-                seen = _new(IncomingEvent, (entity, event.sequence_nr, event.late, event.offset))
+                digests = digests_of(number, event.timestamp_ms, event.type, event.payload)
+                seen = _new(IncomingEvent, (entity, number, event.late, event.offset, digests))
                 items.append(_new(BatchItem, (event, seen)))
         return items, None
 
@@ -196,6 +222,21 @@ class BatchBuilder:
             item._replace(event=replace(item.event, replayed=True)) if is_replayed(*item) else item
             for item in items
         ]
+
+
+def _as_late(item: BatchItem) -> BatchItem:
+    """Return an overtaken event as a dead letter or a skip keeps it, which leaves the head."""
+    return BatchItem(replace(item.event, late=True), item.seen._replace(late=True))
+
+
+def _foreign_beginning(key: PartitionKey) -> OperatorError:
+    return OperatorError(
+        f"projection {key.projection}: partition {key.partition} of topic {key.topic} begins with "
+        "records of a poller or of Debezium, which lack the type and sequence number of an event: "
+        "the read model would miss them",
+        "to begin with the relay's first records, give the projection start='earliest-available'",
+        code="projection-offsets",
+    )
 
 
 def _foreign_topic(journal: str) -> MalformedRecordError:

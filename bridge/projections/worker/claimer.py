@@ -84,6 +84,11 @@ class PartitionClaimer:
         ranges = await self.ranges(topics)
         return {tp: log.end for tp, log in ranges.items() if log.end > 0}
 
+    async def high_watermarks(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, int]:
+        """Return the ends of some partitions, with the records of open transactions."""
+        ranges = await asyncio.to_thread(self._logs.ranges, partitions)
+        return {tp: log.end for tp, log in ranges.items()}
+
     async def is_lagging(
         self, topics: Mapping[str, TopicIdentity], ends: Mapping[PartitionId, int]
     ) -> bool:
@@ -102,17 +107,20 @@ class PartitionClaimer:
         return any(stored[tp].next_offset > log.end for tp, log in now.items())
 
     async def check(
-        self, claims: Mapping[PartitionId, PartitionOwnership]
+        self, claims: Mapping[PartitionId, PartitionOwnership], others: Iterable[str] = ()
     ) -> tuple[set[PartitionId], Mapping[str, TopicIdentity]]:
         """Return the partitions that must be claimed again for a new leader, and all topics.
 
         Kafka clients do not notice that a topic was recreated, and continue at the same offset. So
         call this after each fetch, before its records are applied.
 
+        Args:
+            others: further topics to describe.
+
         Raises:
             OperatorError: a topic was recreated.
         """
-        names = {topic for topic, _ in claims}
+        names = {topic for topic, _ in claims}.union(others)
         identities = await asyncio.to_thread(self._topics.identities, names)
         for (topic, _), claim in claims.items():
             self._require_same(claim, identities.get(topic))

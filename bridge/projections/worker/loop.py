@@ -2,16 +2,16 @@
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import count
 
 from bridge import span_hooks
 from bridge.core.model.backoff import Backoff
+from bridge.core.model.cursor import TopicIdentity
 from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.acl.errors import is_acl_missing_at_start
@@ -25,6 +25,8 @@ from bridge.projections.worker.blocked import BlockWatch
 from bridge.projections.worker.claimer import PartitionClaimer
 from bridge.projections.worker.failures import now_s
 from bridge.projections.worker.foreign_stores import ForeignStoreWatch
+from bridge.projections.worker.inbox import RecordInbox
+from bridge.projections.worker.lanes import LaneFinder
 from bridge.projections.worker.ports import Consumer, PartitionId, TopicAdmin, WorkerObserver
 from bridge.projections.worker.switch_barrier import SwitchBarrier
 
@@ -43,6 +45,10 @@ _WARN_EVERY_S = 60.0
 _CAUGHT_UP_PAUSE_S = 0.05
 _RECLAIM_S = 1.0
 """Pause before a lost partition is claimed again, because the group may be about to revoke it."""
+
+_IDLE_WAIT_MS = 100
+_BUSY_WAIT_MS = 5
+"""A fetch's wait after a round with records. A lane may lack only a marker, which ends no wait."""
 
 _RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
 
@@ -77,7 +83,6 @@ class Worker:
             self._pause,
             observer,
             decoder,
-            self._barrier.require_duplicate,
             self._releasing.is_set,
             is_relayed,
             lambda: not self._partitions <= self.owned,
@@ -87,6 +92,11 @@ class Worker:
         self._foreign_stores = ForeignStoreWatch(projection, consumer)
         self._partitions: frozenset[PartitionId] = frozenset()
         self._claims: dict[PartitionId, PartitionOwnership] = {}
+        self._described: Mapping[str, TopicIdentity] = {}
+        self._lane_finder = LaneFinder(subscription, self._barrier.counts_of)
+        self._lanes: list[list[PartitionId]] = []
+        self._inbox = RecordInbox(subscription, self._claims)
+        self._wait_ms = _IDLE_WAIT_MS
         self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()
         self._querying = asyncio.Lock()
@@ -296,15 +306,14 @@ class Worker:
         await self._claim_assigned()
         self._mirror()
         await self._barrier.poll()
-        waiting = self._applier.pausing.union(self._barrier.waiting)
-        partitions = [tp for tp in self._claims if tp not in waiting]
-        fetched = await self._consumer.fetch(partitions, self._applier.fetch_records)
-        # No other task ran since the fetch, so these claims belong to these records.
-        owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
-        if owned:
-            await self._apply(owned, fetched)
-        if not owned or self._barrier.waiting:  # a switch offset follows a marker
+        has_fetched = await self._fetch()
+        if self._next_refresh_s == 0.0:
+            return  # the lanes may have changed
+        await self._look_ahead()
+        has_applied = await self._apply()
+        if not has_applied or self._barrier.waiting:  # a switch offset follows a marker
             await self._skip_markers()
+        self._wait_ms = _BUSY_WAIT_MS if has_fetched or has_applied else _IDLE_WAIT_MS
         self._mirror()
 
     def _mirror(self) -> None:
@@ -313,16 +322,23 @@ class Worker:
     async def _refresh_subscription(self) -> None:
         """Subscribe only to topics that exist: a missing topic would block all the others."""
         wanted = self._subscription.topics
-        topics = await asyncio.to_thread(self._topics.identities, wanted)
+        self._described = topics = await asyncio.to_thread(self._topics.identities, wanted)
         found = frozenset(topics)
         self._partitions = frozenset((t, p) for t in found for p in range(topics[t].partitions))
         self._unreported = wanted - found
         if now_s() >= self._next_warning_s:
             self._report_missing_topics()
-        if not found <= self._subscribed:
+        if self._inbox.splits_a_lane(self.owned):
+            self._lane_finder.forget()
+        lanes = await self._lane_finder.lanes(topics)
+        is_regrouped = lanes != self._lanes
+        if is_regrouped:
+            self.assigned()
+            self._lanes, self._inbox = lanes, RecordInbox(self._subscription, self._claims, lanes)
+        if is_regrouped or not found <= self._subscribed:
             # A deleted topic stays subscribed, so that checking its claims reports it.
             self._subscribed |= found
-            self._consumer.subscribe(self._subscribed)
+            self._consumer.subscribe(self._subscribed, lanes)
 
     def _report_missing_topics(self) -> None:
         if missing := sorted(self._unreported):
@@ -355,56 +371,90 @@ class Worker:
                     return  # a rebalance has invalidated these claims
                 if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
                     self._claims[tp] = claim
+                    self._inbox.restart(tp)
                     self._barrier.forget(tp)
                     self._applier.claimed(claim)
                     _log.info("claimed", offset=claim.next_offset, **_where(claim))
+        if self._lanes:  # a claim from before a reset would show its partition as applied
+            await self._drop_outdated_claims()
 
-    async def _apply(
-        self,
-        owned: Mapping[PartitionId, PartitionOwnership],
-        fetched: Mapping[PartitionId, Sequence[InboundRecord]],
-    ) -> None:
-        moved, topics = await self._claimer.check(owned)
+    def _going(self) -> list[PartitionId]:
+        """Return the partitions that have records, and neither pause nor wait at a switch."""
+        resting = self._applier.pausing.union(self._barrier.waiting)
+        return [tp for tp in self._inbox.filled if tp not in resting]
+
+    async def _fetch(self) -> bool:
+        """Add records to the inbox, and return whether there were any."""
+        held = self._barrier.waiting
+        applicable = [tp for tp in self._going() if self._inbox.admitted(tp, 1, held)]
+        partitions = self._inbox.to_fetch(applicable)
+        if applicable and not partitions:
+            return False
+        wait_ms = 0 if applicable else self._wait_ms
+        fetched = await self._consumer.fetch(partitions, self._applier.fetch_records, wait_ms)
+        # No other task ran since the fetch, so these claims belong to these records.
+        owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
+        if not owned:
+            return False
+
+        # A topic or a partition that is new may have earlier events of the same entities.
+        beside = {other for topic, _ in owned for other in self._subscription.beside(topic)}
+        moved, topics = await self._claimer.check(owned, beside)
+        if beside and any(topic != self._described.get(name) for name, topic in topics.items()):
+            self._next_refresh_s = 0.0
         await self._barrier.update(owned, topics)
         self._has_read = True  # records and cursors, so the ACLs of both were granted
         for tp, claim in owned.items():
-            records = await self._barrier.admitted(tp, fetched[tp])
-            async with self._batch:
-                if self._claims.get(tp) is not claim:
-                    continue  # revoked or claimed again since the fetch
-                await self._move(tp, moved, partial(self._applier.apply, claim, records))
-                self._put_back(tp, fetched[tp])
+            if tp in moved:  # its leader has changed, so it is claimed again
+                self._claims.pop(tp, None)
+            elif self._claims.get(tp) is claim:
+                self._inbox.add(tp, fetched[tp])
+        return True
 
-    def _put_back(self, tp: PartitionId, fetched: Sequence[InboundRecord]) -> None:
-        """Have the records that were not applied fetched again."""
-        claim = self._claims.get(tp)
-        if claim is not None and claim.next_offset <= fetched[-1].offset:
-            first = next(record for record in fetched if record.offset >= claim.next_offset)
-            if not self._consumer.seek(tp, first.offset):
-                del self._claims[tp]
+    async def _look_ahead(self) -> None:
+        """Tell the lanes how far their partitions reach, and how far they are read."""
+        filled = self._inbox.filled
+        lanes = [lane for lane in self._inbox.whole_lanes if not lane.partitions.isdisjoint(filled)]
+        needed = sorted(tp for lane in lanes for tp in lane.ends_needed())
+        ends = await self._claimer.high_watermarks(needed) if needed else {}
+        for lane in lanes:
+            lane.note_ends(ends)
+            positions = {tp: await self._consumer.position(tp) for tp in sorted(lane.partitions)}
+            lane.note_positions({tp: at for tp, at in positions.items() if at is not None})
+
+    async def _apply(self) -> bool:
+        """Give each partition a turn, and return whether any had records that may be applied."""
+        has_applied = False
+        for tp in self._going():
+            claim = self._claims.get(tp)
+            records = self._inbox.admitted(tp, self._applier.fetch_records, self._barrier.waiting)
+            if claim is None or not records:
+                continue
+            if records := await self._barrier.admitted(tp, records):
+                await self._move(tp, claim, partial(self._applier.apply, claim, records))
+                has_applied = True
+        return has_applied
 
     async def _move(
         self,
         tp: PartitionId,
-        moved: set[PartitionId],
+        claim: PartitionOwnership,
         move: Callable[[], Awaitable[PartitionOwnership | None]],
     ) -> None:
-        """Run `move` and keep the resulting claim, unless a rebalance has happened meanwhile.
-
-        Args:
-            moved: partitions whose leader has changed; they are claimed again instead.
-        """
-        del self._claims[tp]
-        assignment = self._assignment
-        if tp in moved:
-            return
-        claim = await move()
-        if assignment != self._assignment:
-            return
-        if claim is None:
-            self._not_before[tp] = now_s() + _RECLAIM_S
-        else:
-            self._claims[tp] = claim
+        """Run `move` and keep the resulting claim, unless a rebalance has happened meanwhile."""
+        async with self._batch:
+            if self._claims.get(tp) is not claim:
+                return
+            del self._claims[tp]
+            assignment = self._assignment
+            moved = await move()
+            if assignment != self._assignment:
+                return
+            if moved is None:
+                self._not_before[tp] = now_s() + _RECLAIM_S
+            else:
+                self._claims[tp] = moved
+                self._inbox.drop(tp, moved.next_offset)
 
     async def _skip_markers(self) -> None:
         """Store offsets past transaction markers and aborted records, which retention may
@@ -412,16 +462,21 @@ class Worker:
         """
         ahead: dict[PartitionId, tuple[PartitionOwnership, int]] = {}
         for tp, claim in list(self._claims.items()):
-            position = await self._consumer.position(tp)
+            position = self._inbox.first_offset(tp)
+            if position is None:
+                position = await self._consumer.position(tp)
+            elif tp not in self._barrier.waiting:
+                continue
             if position is not None and position > claim.next_offset:
                 ahead[tp] = (claim, position)
         if not ahead:
             return
         moved, _ = await self._claimer.check({tp: claim for tp, (claim, _) in ahead.items()})
         for tp, (claim, position) in ahead.items():
-            async with self._batch:
-                if self._claims.get(tp) is claim:
-                    await self._move(tp, moved, partial(self._applier.skip, claim, position))
+            if tp in moved:
+                self._claims.pop(tp, None)
+            else:
+                await self._move(tp, claim, partial(self._applier.skip, claim, position))
 
 
 def _where(claim: PartitionOwnership) -> dict[str, object]:

@@ -57,8 +57,8 @@ class Consumer(Protocol):
     async def stop(self) -> None:
         """Leave the group."""
 
-    def subscribe(self, topics: Collection[str]) -> None:
-        """Replace the subscription with these topics."""
+    def subscribe(self, topics: Collection[str], lanes: Sequence[Sequence[PartitionId]]) -> None:
+        """Replace the subscription, and rebalance. A lane's partitions go to one member."""
 
     def assigned(self) -> Collection[PartitionId]:
         """Return the partitions assigned to this member."""
@@ -67,9 +67,9 @@ class Consumer(Protocol):
         """Continue at `offset`. Return False if the partition is no longer assigned."""
 
     async def fetch(
-        self, partitions: Collection[PartitionId], max_records: int
+        self, partitions: Collection[PartitionId], max_records: int, wait_ms: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
-        """Return committed records of these partitions, or none after a short wait."""
+        """Return committed records of these partitions, or none after `wait_ms`."""
 
     def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
         """Commit offsets to the group in the background, if possible. No seek uses them."""

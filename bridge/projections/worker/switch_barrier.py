@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.partition_history import PartitionHistory
-from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.envelope.inbound import InboundRecord
 from bridge.errors import OperatorError
 from bridge.logs import get_logger
@@ -27,16 +26,11 @@ class SwitchBarrier:
 
     Args:
         cursors_of: returns the cursors of the journal that writes to a topic; blocks.
-        key_hash_of: returns the hash of that journal's partitioner.
     """
 
     def __init__(
-        self,
-        projection: ProjectionSpec,
-        cursors_of: Callable[[str], Sequence[Cursor]],
-        key_hash_of: Callable[[str], KeyHash] = lambda _: java_hash,
+        self, projection: ProjectionSpec, cursors_of: Callable[[str], Sequence[Cursor]]
     ) -> None:
-        self._key_hash_of = key_hash_of
         self._projection = projection
         self._cursors_of = cursors_of
         self._histories: dict[str, PartitionHistory] = {}
@@ -105,22 +99,9 @@ class SwitchBarrier:
             _log.info("waiting_at_switch", projection=self._projection.name, **where)
         return records[:first]
 
-    def require_duplicate(self, record: InboundRecord) -> None:
-        """Check a record whose entity has had later events applied, before it is dropped.
-
-        Raises:
-            OperatorError: it precedes an unknown switch, so it was overtaken, not duplicated.
-        """
-        count = self._histories[record.topic].count_at(record.partition, record.offset)
-        if self._key_hash_of(record.topic)(record.key or b"") % count != record.partition:
-            raise OperatorError(
-                f"projection {self._projection.name}: the event at offset {record.offset} of "
-                f"{record.topic}[{record.partition}] was overtaken by later events of its entity: "
-                "the topic has had fewer partitions, and no readable cursor records the switch",
-                "upgrade the workers if they have logged cursors_unreadable, or reset the topics "
-                "if the cursors were lost; then run `bridge projection reset --from-journal`",
-                code="projection-offsets",
-            )
+    async def counts_of(self, topic: TopicIdentity) -> Collection[int]:
+        """Return the partition counts under which a topic's records may have been written."""
+        return PartitionHistory(topic, await self._read_cursors(topic)).counts | {topic.partitions}
 
     def _is_open(self, topic: str, count: int) -> bool:
         ends = self._histories[topic].predecessors(count)

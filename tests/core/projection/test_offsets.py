@@ -3,9 +3,11 @@
 import pytest
 
 from bridge.core.model.backoff import Backoff
+from bridge.core.projection.digests import UNKNOWN, digests_of, forgotten
 from bridge.core.projection.offsets import (
     DEDUPE_WINDOW_OFFSETS,
     AppliedEvents,
+    EntityHead,
     EntityKey,
     IncomingEvent,
     eviction_offset,
@@ -15,28 +17,74 @@ from bridge.core.projection.pacing import TARGET_S, BatchSizer, RetryPolicy
 ANNA, BERT = EntityKey("/shop", b"anna"), EntityKey("/shop", b"bert")
 
 
+def _event(number, *, late=False, payload=b"{}", time_ms=1_000, key=ANNA):
+    return IncomingEvent(key, number, late, 0, digests_of(number, time_ms, "added", payload))
+
+
+def _judge(known, event):
+    if not known.is_new(event):
+        return "duplicate"
+    if known.overtaken_by(event) is not None:
+        return "fails"
+    known.add(event)
+    return "new"
+
+
+def _after(events):
+    known = AppliedEvents({}, {})
+    assert {_judge(known, event) for event in events} <= {"new"}
+    return known
+
+
 @pytest.mark.parametrize(
-    ("events", "new"),
+    ("earlier", "event", "verdict"),
     [
-        ([(1, False), (2, False), (3, False)], [True, True, True]),
-        ([(1, False), (4, False)], [True, True]),  # gaps are normal: other tags
-        ([(4, False), (4, False), (3, False)], [True, False, False]),
-        ([(4, False), (2, True), (2, True), (3, True)], [True, True, False, True]),
-        ([(4, False), (2, True), (2, False)], [True, True, False]),
-        ([(5, True), (5, False), (6, False)], [True, False, True]),
+        ([], _event(0), "new"),
+        ([], _event(-5), "new"),
+        ([_event(0)], _event(0), "duplicate"),
+        ([_event(1)], _event(4), "new"),  # gaps are normal: other tags
+        ([_event(3), _event(4)], _event(3), "duplicate"),
+        ([_event(4)], _event(3), "fails"),
+        ([_event(1), _event(2)], _event(1, payload=b"[]"), "fails"),
+        ([_event(1), _event(2)], _event(2, time_ms=1_001), "fails"),
+        ([_event(4)], _event(2, late=True), "new"),
+        ([_event(4)], _event(4, late=True), "duplicate"),
+        ([_event(4), _event(2, late=True)], _event(2, late=True), "duplicate"),
+        ([_event(4), _event(2, late=True)], _event(2), "duplicate"),
+        ([_event(4), _event(2, late=True)], _event(2, late=True, payload=b"[]"), "new"),
+        ([_event(5, late=True)], _event(5), "duplicate"),
+        ([_event(5, late=True)], _event(6), "new"),
+        ([_event(4)], _event(1, key=BERT), "new"),
     ],
 )
-def test_duplicates_are_detected(events: list[tuple[int, bool]], new: list[bool]) -> None:
-    known = AppliedEvents({}, [])
-    assert [known.is_new(IncomingEvent(ANNA, number, late, 0)) for number, late in events] == new
+def test_only_the_same_event_is_a_duplicate(earlier, event, verdict):
+    assert _judge(_after(earlier), event) == verdict
 
 
-def test_stored_sequence_numbers_count() -> None:
-    known = AppliedEvents({ANNA: 3}, [(ANNA, 2)])
-    assert not known.is_new(IncomingEvent(ANNA, 3, False, 0))
-    assert not known.is_new(IncomingEvent(ANNA, 2, True, 0))
-    assert known.is_new(IncomingEvent(ANNA, 1, True, 0))
-    assert known.is_new(IncomingEvent(BERT, 1, False, 0))
+def test_an_entity_with_many_events_takes_little_room_and_is_still_recognized():
+    events = [_event(number, time_ms=number) for number in range(1, 1_000)]
+    known = _after(events)
+    assert len(known.add(_event(1_000)).digests) < 300
+    assert {_judge(known, event) for event in events} == {"duplicate"}
+    again = [_event(number, time_ms=2_000) for number in range(1, 1_000)]
+    assert {_judge(known, event) for event in again} == {"fails"}
+    assert _judge(known, _event(1, time_ms=1, payload=b"[]")) == "fails"
+
+
+def test_an_event_behind_the_head_of_another_topic_fails():
+    known = AppliedEvents({}, {}, elsewhere=[(ANNA, 5), (ANNA, 2)])
+    assert [_judge(known, _event(number)) for number in (4, 5, 6)] == ["fails", "fails", "new"]
+
+
+def test_events_without_digests_are_told_by_their_time():
+    known = AppliedEvents({ANNA: EntityHead(3, forgotten(1_000))}, {(ANNA, 2): UNKNOWN})
+    assert _judge(known, _event(2, late=True)) == "duplicate"
+    assert _judge(known, _event(1, late=True)) == "new"
+    assert _judge(known, _event(3)) == "duplicate"
+    assert _judge(known, _event(3, time_ms=1_001)) == "fails"
+    assert _judge(known, _event(5)) == "new"
+    assert _judge(known, _event(3)) == "duplicate"
+    assert _judge(known, _event(4)) == "fails"
 
 
 @pytest.mark.parametrize(

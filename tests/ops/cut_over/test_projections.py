@@ -12,7 +12,7 @@ from tests.logs.capture import capture_logs
 from tests.projections.shop import catch_up
 
 
-def _project(outbox):
+def _project(outbox, start="earliest-available"):
     """Run a new projection until it has caught up, and return the ids of its entities."""
     applied = []
 
@@ -20,7 +20,7 @@ def _project(outbox):
         applied.append(event.persistence_id)
 
     projection = Projection(
-        "totals", ["order"], apply, MemoryStore(), attempts=1, on_error="dead_letter"
+        "totals", ["order"], apply, MemoryStore(), start=start, attempts=1, on_error="dead_letter"
     )
     catch_up(projection, load_config(outbox.bridge.config, {}))
     return sorted(applied)
@@ -37,6 +37,8 @@ def test_the_connectors_records_stop_a_projection_until_the_cut_over(deleting):
     _assert_stops(deleting)
 
     assert deleting.counts() == {"records": 5, "published": 5}
+    with pytest.raises(OperatorError, match=r"begins with records of a poller or of Debezium"):
+        _project(deleting, start="beginning")
     assert _project(deleting) == []
 
     deleting.another_service_publishes("ad")

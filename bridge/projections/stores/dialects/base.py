@@ -13,11 +13,20 @@ from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import SESSION_ID, TransactionGuard
 
-__all__ = ["DEDUPE_COLUMNS", "HEAD", "LATE", "WAITING", "SessionSettings", "StoreDialect", "chunks"]
+__all__ = [
+    "DEDUPE_COLUMNS",
+    "ELSEWHERE",
+    "HEAD",
+    "LATE",
+    "WAITING",
+    "SessionSettings",
+    "StoreDialect",
+    "chunks",
+]
 
 T = TypeVar("T")
 
-HEAD, LATE, WAITING = range(3)
+HEAD, LATE, WAITING, ELSEWHERE = range(4)
 """The kinds of rows that `StoreDialect.look_up` returns."""
 
 DEDUPE_COLUMNS: Final = (
@@ -61,7 +70,7 @@ class StoreDialect(ABC):
         self._names = {
             table: self._quote.format_table(table) for table in tables.metadata.tables.values()
         }
-        self._dedupe_columns = ", ".join(map(self._quote.quote, DEDUPE_COLUMNS))
+        self._dedupe_columns = ", ".join(map(self._quote.quote, (*DEDUPE_COLUMNS, "digests")))
 
     async def isolate(self, connection: AsyncConnection, level: str) -> None:  # noqa: B027
         """Choose the isolation level of the transaction that is about to begin."""
@@ -111,9 +120,19 @@ class StoreDialect(ABC):
 
     @abstractmethod
     async def look_up(
-        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+        self,
+        connection: AsyncConnection,
+        key: PartitionKey,
+        source: str,
+        ids: Sequence[bytes],
+        beside: Sequence[str] | None = None,
     ) -> Sequence[Any]:
-        """Return kind, id and sequence number for the heads, late events and dead letters."""
+        """Return kind, id, sequence number and digests of heads, late events and dead letters.
+
+        Args:
+            beside: the topics whose heads are wanted too, as `ELSEWHERE`. None leaves out the
+                digests as well, which a table of format 6 lacks.
+        """
 
     @abstractmethod
     async def remember(
@@ -136,17 +155,26 @@ class StoreDialect(ABC):
         source: str | None = await connection.scalar(sources.order_by(heads.c.source).limit(1))
         return source
 
-    def _look_up_sql(self, projection: str, topic: str, source: str, ids: str) -> str:
-        """Return the query of `look_up`, given an SQL expression for each value."""
+    def _look_up_sql(
+        self, projection: str, topic: str, source: str, ids: str, beside: Sequence[str] | None
+    ) -> str:
+        """Return the query of `look_up`, given an SQL expression for each value or list."""
         tables, names = self._tables, self._names
+        heads, late, letters = (names[t] for t in (tables.heads, tables.late, tables.dead_letters))
         entities = f"projection = {projection} AND source = {source} AND entity IN ({ids})"
         in_topic = f"WHERE {entities} AND topic = {topic}"
-        query = (
-            f"SELECT {HEAD}, entity, sequence_nr FROM {names[tables.heads]} {in_topic} UNION ALL "
-            f"SELECT {LATE}, entity, sequence_nr FROM {names[tables.late]} {in_topic}"
-        )
-        letters = f"SELECT DISTINCT {WAITING}, entity, 0 FROM {names[tables.dead_letters]}"
-        return f"{query} UNION ALL {letters} WHERE {entities}"
+        digests = "NULL" if beside is None else "digests"
+        queries = [
+            f"SELECT {HEAD}, entity, sequence_nr, {digests} FROM {heads} {in_topic}",
+            f"SELECT {LATE}, entity, sequence_nr, {digests} FROM {late} {in_topic}",
+            f"SELECT DISTINCT {WAITING}, entity, 0, NULL FROM {letters} WHERE {entities}",
+        ]
+        if beside:
+            in_others = f"WHERE {entities} AND topic IN ({','.join(beside)})"
+            queries.append(
+                f"SELECT {ELSEWHERE}, entity, sequence_nr, NULL FROM {heads} {in_others}"
+            )
+        return " UNION ALL ".join(queries)
 
 
 def chunks(rows: Sequence[T]) -> Iterator[Sequence[T]]:

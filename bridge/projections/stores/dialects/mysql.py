@@ -98,12 +98,18 @@ class MysqlStoreDialect(StoreDialect):
         return statement.on_duplicate_key_update({c: statement.inserted[c] for c in replace})
 
     async def look_up(
-        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+        self,
+        connection: AsyncConnection,
+        key: PartitionKey,
+        source: str,
+        ids: Sequence[bytes],
+        beside: Sequence[str] | None = None,
     ) -> Sequence[Any]:
         names = (_literal(key.projection), _literal(key.topic), _literal(source))
         rows: list[Any] = []
         for chunk in chunks(ids):
-            query = self._look_up_sql(*names, "x'" + "',x'".join(map(bytes.hex, chunk)) + "'")
+            entities = "x'" + "',x'".join(map(bytes.hex, chunk)) + "'"
+            query = self._look_up_sql(*names, entities, beside and list(map(_literal, beside)))
             rows += (await connection.exec_driver_sql(query)).all()
         return rows
 
@@ -122,8 +128,9 @@ class MysqlStoreDialect(StoreDialect):
         changes = ", ".join(f"{column} = {new.format(column)}" for column in replaced)
         for chunk in chunks(events):
             rows = ",".join(
-                f"({names},x'{entity.entity.hex()}',{number:d},{key.partition:d},{offset:d})"
-                for entity, number, _, offset in chunk
+                f"({names},x'{entity.entity.hex()}',{number:d},{key.partition:d},{offset:d},"
+                f"x'{digests.hex()}')"
+                for entity, number, _, offset, digests in chunk
             )
             await connection.exec_driver_sql(
                 f"INSERT INTO {self._names[table]} ({self._dedupe_columns}) VALUES {rows} "

@@ -3,6 +3,7 @@
 Arrays are sent as literals in strings: a driver takes far longer to adapt a list item by item.
 """
 
+import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -12,6 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.projections.stores.dialects.base import (
+    ELSEWHERE,
     HEAD,
     LATE,
     WAITING,
@@ -48,7 +50,8 @@ class PostgresStoreDialect(StoreDialect):
 
     def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
         super().__init__(tables, dialect)
-        self._look_up = self._look_up_query()
+        self._look_up_numbers = self._look_up_query("CAST(NULL AS bytea)")
+        self._look_up = self._look_up_query("digests")
         self._remember = {table: self._upsert_query(table) for table in (tables.heads, tables.late)}
 
     async def isolate(self, connection: AsyncConnection, level: str) -> None:
@@ -72,10 +75,18 @@ class PostgresStoreDialect(StoreDialect):
         return statement.on_conflict_do_update(index_elements=table.primary_key, set_=changed)
 
     async def look_up(
-        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+        self,
+        connection: AsyncConnection,
+        key: PartitionKey,
+        source: str,
+        ids: Sequence[bytes],
+        beside: Sequence[str] | None = None,
     ) -> Sequence[Any]:
         values = {"projection": key.projection, "topic": key.topic, "source": source}
-        found = await connection.execute(self._look_up, {**values, "ids": _bytea_array(ids)})
+        topics = "{" + json.dumps(list(beside or ()))[1:-1] + "}"
+        query = self._look_up_numbers if beside is None else self._look_up
+        arrays = {"ids": _bytea_array(ids), "beside": topics}
+        found = await connection.execute(query, values | arrays)
         return found.all()
 
     async def remember(
@@ -85,12 +96,13 @@ class PostgresStoreDialect(StoreDialect):
         key: PartitionKey,
         events: Sequence[IncomingEvent],
     ) -> None:
-        entities, numbers, _, offsets = zip(*events, strict=True)
+        entities, numbers, _, offsets, digests = zip(*events, strict=True)
         values = {
             "source": entities[0].source,
             "ids": _bytea_array([entity.entity for entity in entities]),
             "numbers": _integer_array(numbers),
             "offsets": _integer_array(offsets),
+            "digests": _bytea_array(digests),
         }
         await connection.execute(self._remember[table], key._asdict() | values)
 
@@ -103,19 +115,23 @@ class PostgresStoreDialect(StoreDialect):
         source: str | None = await connection.scalar(query, values)
         return source
 
-    def _look_up_query(self) -> TextClause:
+    def _look_up_query(self, digests: str) -> TextClause:
         tables, names = self._tables, self._names
         entity = "projection = :projection AND source = :source AND entity = wanted.id"
         matches = f"WHERE {entity} AND topic = :topic"
         heads, late = (_seek(names[t], _ENTITY, ">=") for t in (tables.heads, tables.late))
+        other_head = _seek(names[tables.heads], _ENTITY | {"topic": "other.name"}, ">=")
+        others = "unnest(CAST(CAST(:beside AS text) AS text[])) AS other (name)"
         found = [
-            f"(SELECT {HEAD} AS kind, sequence_nr FROM {heads} {matches})",
-            f"(SELECT {LATE}, sequence_nr FROM {names[tables.late]} {matches} "
+            f"(SELECT {HEAD} AS kind, sequence_nr, {digests} AS digests FROM {heads} {matches})",
+            f"(SELECT {LATE}, sequence_nr, {digests} FROM {names[tables.late]} {matches} "
             f"AND EXISTS (SELECT FROM {late} {matches}) ORDER BY sequence_nr)",
-            f"(SELECT {WAITING}, 0 FROM {names[tables.dead_letters]} WHERE {entity} LIMIT 1)",
+            f"(SELECT {WAITING}, 0, NULL FROM {names[tables.dead_letters]} WHERE {entity} LIMIT 1)",
+            f"(SELECT {ELSEWHERE}, sequence_nr, NULL FROM {others}, LATERAL {other_head} "
+            f"WHERE {entity} AND topic = other.name)",
         ]
         return text(
-            f"SELECT kind, wanted.id, sequence_nr FROM unnest({_IDS}) AS wanted (id), "
+            f"SELECT kind, wanted.id, sequence_nr, digests FROM unnest({_IDS}) AS wanted (id), "
             f"LATERAL ({' UNION ALL '.join(found)}) AS found"
         )
 
@@ -123,9 +139,10 @@ class PostgresStoreDialect(StoreDialect):
         replaced = [column.name for column in table.c if not column.primary_key]
         return text(
             f"INSERT INTO {self._names[table]} ({self._dedupe_columns}) "
-            "SELECT :projection, :topic, :source, id, nr, :partition, seen "
+            "SELECT :projection, :topic, :source, id, nr, :partition, seen, digests "
             f"FROM unnest({_IDS}, CAST(CAST(:numbers AS text) AS bigint[]), "
-            "CAST(CAST(:offsets AS text) AS bigint[])) AS events (id, nr, seen) "
+            "CAST(CAST(:offsets AS text) AS bigint[]), CAST(CAST(:digests AS text) AS bytea[])) "
+            "AS events (id, nr, seen, digests) "
             f"ON CONFLICT ({', '.join(table.primary_key.columns.keys())}) DO UPDATE SET "
             + ", ".join(f"{column} = excluded.{column}" for column in replaced)
         )

@@ -105,14 +105,21 @@ class SqliteStoreDialect(StoreDialect):
         return statement.on_conflict_do_update(index_elements=table.primary_key, set_=changed)
 
     async def look_up(
-        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+        self,
+        connection: AsyncConnection,
+        key: PartitionKey,
+        source: str,
+        ids: Sequence[bytes],
+        beside: Sequence[str] | None = None,
     ) -> Sequence[Any]:
         rows: list[Any] = []
         for chunk in chunks(ids):
             marks = ",".join(["?"] * len(chunk))
-            query = self._look_up_sql("?", "?", "?", marks)
+            query = self._look_up_sql("?", "?", "?", marks, beside and ["?"] * len(beside))
             entities = (key.projection, source, *chunk)
             values = (*entities, key.topic) * 2 + entities
+            if beside:
+                values += (*entities, *beside)
             rows += (await connection.exec_driver_sql(query, values)).all()
         return rows
 
@@ -125,6 +132,9 @@ class SqliteStoreDialect(StoreDialect):
     ) -> None:
         projection, topic, partition = key
         await connection.exec_driver_sql(
-            f"REPLACE INTO {self._names[table]} ({self._dedupe_columns}) VALUES (?,?,?,?,?,?,?)",
-            [(projection, topic, *e.key, e.sequence_nr, partition, e.offset) for e in events],
+            f"REPLACE INTO {self._names[table]} ({self._dedupe_columns}) VALUES (?,?,?,?,?,?,?,?)",
+            [
+                (projection, topic, *e.key, e.sequence_nr, partition, e.offset, e.digests)
+                for e in events
+            ],
         )
