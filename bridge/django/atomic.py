@@ -8,6 +8,7 @@ from typing import Any, Final
 from django.db import Error, connections
 from django.db.transaction import atomic
 
+from bridge.django.routing import reads_follow_writes
 from bridge.projections import Dispatcher
 from bridge.projections.handlers.calling import finish
 from bridge.projections.stores.base import HandlerMisuseError
@@ -53,6 +54,7 @@ def call_atomically(connection: Any, call: Callable[[Any], object]) -> None:
             block.enter_context(
                 wrapper.execute_wrapper(watch if wrapper is connection else refuse_writes)
             )
+        block.enter_context(reads_follow_writes())
         block.enter_context(atomic(connection.alias, savepoint=False))
         finish_here(call(connection))
         if connection.closed_in_transaction:

@@ -15,13 +15,13 @@ from django.db import (
     close_old_connections,
     connections,
 )
-from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.django.atomic import call_atomically
 from bridge.django.connection_thread import ConnectionThread
 from bridge.django.engine import django_engine, thread_of
+from bridge.django.routing import reads_follow_writes
 from bridge.django.unpooled import SpareConnections, pooled_aliases, return_to_pools
 from bridge.django.written_tables import BatchWrites, TableTracker, TrackingControl
 from bridge.errors import UnavailableError
@@ -30,7 +30,7 @@ from bridge.projections.handlers.hosting import thread_scope
 from bridge.projections.handlers.on_commit import OnCommitBacklog, worker_backlog
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import BusyError, HandlerMisuseError, causes
-from bridge.projections.stores.database import ReadModelDatabase, guard_of
+from bridge.projections.stores.database import ReadModelDatabase, watch_of
 from bridge.projections.stores.errors import code_of
 from bridge.projections.stores.sql import IsolationLevel, SqlStore
 
@@ -105,7 +105,8 @@ class DjangoStore(SqlStore):
         # An async handler's queries run on a thread of asgiref's, which the application shares.
         token = thread_scope.set(scope)
         try:
-            yield
+            with reads_follow_writes():
+                yield
         except Error:
             await sync_to_async(close_old_connections)()
             raise
@@ -194,8 +195,8 @@ class _DjangoDatabase(ReadModelDatabase):
 def _call_guarded(
     thread: ConnectionThread, tx: AsyncConnection, call: Callable[[Any], object]
 ) -> list[Callable[[], object]]:
-    """Call a handler, and show its statements to the guard. Return its `on_commit` functions."""
-    guard, watched, wrapper = guard_of(tx), cast("Connection", tx.sync_connection), thread.wrapper
+    """Call a handler, and show its statements to the watch. Return its `on_commit` functions."""
+    statements, wrapper = watch_of(tx), thread.wrapper
     writes: BatchWrites | None = tx.info[_WRITES]
 
     def watch(execute: Callable[..., object], sql: Any, values: Any, many: bool, at: Any) -> object:
@@ -203,12 +204,19 @@ def _call_guarded(
             raise InterfaceError("the handler was cancelled, and its transaction is rolled back")
         if writes is not None:
             writes.note(wrapper, sql)
-        watched.dispatch.before_cursor_execute(watched, at["cursor"], sql, values, None, many)
+        sql = statements.before(sql, values, run, many=many)
         try:
-            return execute(sql, values, many, at)
+            result = execute(sql, values, many, at)
         except Error as e:
-            guard.note_error(e.__cause__ or e)
+            statements.note_error(e.__cause__ or e)
             raise
+        statements.after(at["cursor"])
+        return result
+
+    def run(sql: str, values: Any) -> list[Any]:
+        with wrapper.cursor() as cursor:
+            cursor.execute(sql, values)
+            return list(cursor.fetchall())
 
     wrapper.run_on_commit = []
     try:

@@ -108,8 +108,6 @@ class TableTracker:
         if rows is None:
             self._recorded[projection] = None
             return None
-        writers = ((row.table_name, row.projection) for row in rows if row.projection)
-        self._database.shared_tables.add_writers(writers)
         found = {row.table_name: row.expected_rows for row in rows if row.projection == projection}
         self._recorded[projection] = set(found)
         return found

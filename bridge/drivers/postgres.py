@@ -1,5 +1,6 @@
 """Connects with psycopg, with time-outs, and classifies its errors."""
 
+import math
 import re
 import time
 from collections.abc import Callable, Generator, Mapping
@@ -22,6 +23,7 @@ __all__ = [
     "connection_error",
     "no_replication",
     "url_options",
+    "wait_blocking",
     "with_defaults",
 ]
 
@@ -107,8 +109,28 @@ class AsyncConnection(psycopg.AsyncConnection[TupleRow]):
         return await super().wait(_limited(gen, self.pgconn, None), *args, **kwargs)
 
 
+def wait_blocking(
+    connection: Any,
+    exchange: Generator[Any, Any, T],
+    check: Callable[[], None],
+    *args: Any,
+    **kwargs: Any,
+) -> T:
+    """Run one exchange of an asyncio connection on this thread, without its event loop.
+
+    Args:
+        check: called about ten times a second or more; it may raise to end the wait.
+    """
+    limit_s = None if isinstance(connection, AsyncConnection) else math.inf  # an application's
+    limited = _limited(exchange, connection.pgconn, limit_s, check)
+    return psycopg.Connection.wait(connection, limited, *args, **kwargs)
+
+
 def _limited(
-    exchange: Generator[Any, Any, T], pgconn: PGconn, timeout_s: float | None
+    exchange: Generator[Any, Any, T],
+    pgconn: PGconn,
+    timeout_s: float | None,
+    check: Callable[[], object] = bool,
 ) -> Generator[Any, Any, T]:
     """Pass an exchange through. psycopg resumes it with a false value while nothing arrives."""
     limit_s = timeout_s or failures.RESPONSE_TIMEOUT_S
@@ -121,6 +143,7 @@ def _limited(
             elif time.monotonic() - heard > limit_s:
                 pgconn.finish()
                 raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")
+            check()
             wanted = exchange.send(ready)
     except StopIteration as end:
         result: T = end.value

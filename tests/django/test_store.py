@@ -6,7 +6,16 @@ from contextlib import suppress
 
 import pytest
 from asgiref.sync import sync_to_async
-from django.db import DatabaseError, Error, IntegrityError, connection, connections, transaction
+from django.db import (
+    DatabaseError,
+    Error,
+    IntegrityError,
+    connection,
+    connections,
+    router,
+    transaction,
+)
+from django.db.models import F, Sum
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.django import DjangoStore
@@ -21,6 +30,7 @@ from bridge.writer import Event as Written
 from tests.django.conftest import DATABASES
 from tests.django.models import Applied, Total
 from tests.django.settings import database_settings
+from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import (
     ALL,
     BAD,
@@ -30,7 +40,12 @@ from tests.projections.handlers.test_handlers import (
     project,
 )
 from tests.projections.stores.databases import run_sql, terminate
-from tests.projections.stores.test_shared_tables import warnings_of
+from tests.projections.stores.test_read_locks import (
+    application,
+    beside_a_transaction,
+    meeting,
+    side_by_side,
+)
 from tests.projections.stores.test_tenants import Tenant, work_beside_a_peer
 from tests.tiers import slow
 from tests.waiting import wait_until
@@ -411,14 +426,70 @@ def test_a_tenants_schema_and_role_do_not_reach_the_store(url, use):
 
 
 @on_servers
-def test_two_projections_that_save_one_row_learn_of_each_other_from_the_database():
+def test_two_projections_that_save_one_row_keep_all_updates():
+    meet = meeting()
+
     def count(_event, _tx):
-        total, _ = Total.objects.get_or_create(name="all")
+        total = Total.objects.filter(name="all").first() or Total(name="all")
+        meet()
         total.events += 1
         total.save()
 
-    warned = {(one["table"], *one["projections"]) for one in warnings_of(count, DjangoStore)}
-    assert warned == {(Total._meta.db_table, "billed", "placed")}
+    side_by_side(count, DjangoStore)
+    assert Total.objects.get().events == 20
+
+
+@on_servers
+@pytest.mark.parametrize("through", ["get_or_create", "select_related"])
+def test_save_keeps_the_update_of_the_application(url, through):
+    Applied.objects.create(number=1, total=Total.objects.create(name="all"))
+    add, added = application(url, Total._meta.db_table, "amount", "name = 'all'")
+
+    def count(_event, _tx):
+        if through == "get_or_create":
+            total, _ = Total.objects.get_or_create(name="all")
+        else:
+            total = Applied.objects.select_related("total").get(number=1).total
+        add()
+        total.events += 1
+        total.save()
+
+    project(count, DjangoStore(), attempts=1)
+    assert (Total.objects.values_list("events", "amount").get(), added) == ((10, 100), [100])
+
+
+@on_servers
+def test_a_batch_holds_no_other_events_rows_while_it_waits(url):
+    Total.objects.bulk_create(Total(name=str(number)) for number in ALL)
+
+    def count(event, _tx):
+        Total.objects.filter(name=str(event.sequence_nr)).update(events=F("events") + 1)
+
+    update = f"UPDATE {Total._meta.db_table} SET amount = 1 WHERE name = '{{}}'"
+    with capture_logs() as logs:
+        beside_a_transaction(url, lambda: project(count, DjangoStore(), attempts=1), update)
+    assert Total.objects.aggregate(n=Sum("events"), m=Sum("amount")) == {"n": 10, "m": 2}
+    assert not {"conflict", "unavailable"} & {line["event"] for line in logs}
+
+
+@on_sqlite
+@pytest.mark.parametrize("delivery", ["exactly_once", "at_least_once"])
+def test_a_handler_reads_a_model_where_it_is_written(url, use, tmp_path, monkeypatch, delivery):
+    class Replicas:
+        def db_for_read(self, _model, **_):
+            return "replica"
+
+    def count(_event, _tx=None):
+        total = Total.objects.get()
+        total.events += 1
+        total.save(using="default")
+
+    Total.objects.create(name="all")
+    use(default=database_settings(url), replica=database_settings(f"sqlite:///{tmp_path}/empty"))
+    monkeypatch.setattr(router, "routers", [Replicas()])
+    project(count, DjangoStore(), delivery=delivery)
+    assert Total.objects.using("default").get().events == len(ALL)
+    assert Total.objects.all().db == "replica"
 
 
 @on_servers

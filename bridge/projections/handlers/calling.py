@@ -3,38 +3,53 @@
 import asyncio
 import concurrent.futures
 import inspect
+import traceback
 from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
 
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers.hosting import PLAIN_ONLY, HandlerHost
+from bridge.projections.handlers.off_loop import call_plain, in_loop, is_off_loop, stays_in_loop
 from bridge.projections.handlers.signatures import is_async, is_generator, is_kind
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
+from bridge.projections.stores.repeats import RepeatBatchError
 
 __all__ = ["HandlerCaller", "RepeatBatchError", "call_with", "finish", "is_generator"]
 
 _Handler = Callable[..., Any]
 
 
-class RepeatBatchError(Exception):
-    """The handler was given the wrong kind of connection: roll back, and apply the batch again."""
+_NO_LOOP: Final = ("no running event loop", "There is no current event loop")
 
 
 class HandlerCaller:
-    """Calls the handler of one projection."""
+    """Calls the handler of one projection.
 
-    def __init__(self, handler: _Handler, store: OffsetStore[Any]) -> None:
+    Args:
+        wraps_plain: the handler is a coroutine function of bridge's that calls only plain ones.
+    """
+
+    def __init__(
+        self, handler: _Handler, store: OffsetStore[Any], *, wraps_plain: bool = False
+    ) -> None:
         self._handler = handler
         self._store = store
         self._host = store if isinstance(store, HandlerHost) else None
         self._is_async = is_kind(handler, inspect.iscoroutinefunction)
         self._wraps_async = is_async(handler)
-        self._returned_awaitable = False
+        self._wraps_plain = wraps_plain
+        self._returned_awaitable = self._needs_loop = False
+
+    @property
+    def runs_off_loop(self) -> bool:
+        """Whether `in_transaction` may run inside `off_loop`."""
+        is_plain = self._wraps_plain or not self._wraps_async
+        return is_plain and self._host is None and not self._needs_loop
 
     async def without_transaction(self, *arguments: object) -> None:
         """Apply an event for ``at_least_once``, or call a hook."""
@@ -48,10 +63,27 @@ class HandlerCaller:
         """Apply an event for ``exactly_once``.
 
         Raises:
-            RepeatBatchError: once, when a plain function turns out to return an awaitable.
+            RepeatBatchError: once, when a plain function turns out to return an awaitable, and
+                once when it turns out to need the event loop.
         """
         if self._host is not None:
             await self._host.call_in_transaction(tx, partial(self._handler, event))
+            return
+        token = stays_in_loop.set(self._needs_loop)
+        try:
+            await self._call(event, tx)
+        except RuntimeError as e:
+            if self._needs_loop or not str(e).startswith(_NO_LOOP):
+                raise
+            self._needs_loop = True
+            traceback.clear_frames(e.__traceback__)  # they hold the coroutine that got no task
+            raise RepeatBatchError from None
+        finally:
+            stays_in_loop.reset(token)
+
+    async def _call(self, event: Event, tx: Any) -> None:
+        if self._wraps_plain:
+            await self._handler(event, tx)
             return
         if self._wraps_async:
             await finish(self._handler(event, tx))
@@ -101,6 +133,9 @@ async def finish(result: object) -> None:
     """Await a handler's result, and the result of that, until nothing is left to do."""
     while result is not None:
         is_pending = inspect.isawaitable(result) or isinstance(result, concurrent.futures.Future)
+        if is_pending and is_off_loop():
+            await in_loop(finish(result))
+            return
         if is_pending and asyncio._get_running_loop() is None:  # on the thread of a HandlerHost
             _abandon(result)
             raise HandlerMisuseError(f"the handler is async: {PLAIN_ONLY}")
@@ -116,11 +151,8 @@ async def finish(result: object) -> None:
 
 async def call_with(tx: Any, call: Callable[[Any], object], *, plain: bool) -> None:
     """Run `call` to its end with a transaction; with its synchronous form if `plain`."""
-    if not plain or not isinstance(tx, AsyncConnection | AsyncSession):
-        await finish(call(tx))
-        return
-    result = await tx.run_sync(call)
-    if inspect.isawaitable(result):
+    result = await call_plain(tx, call) if plain else call(tx)
+    if plain and isinstance(tx, AsyncConnection | AsyncSession) and inspect.isawaitable(result):
         _abandon(result)
         raise HandlerMisuseError(
             "a plain function got a synchronous transaction, but returned an awaitable; write it "

@@ -6,11 +6,16 @@ from functools import partial
 from heapq import heappop, heappush
 from typing import Any
 
+from sqlalchemy.ext.asyncio import AsyncConnection
+
 from bridge import span_hooks
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers.calling import HandlerCaller, RepeatBatchError
+from bridge.projections.handlers.dispatch import is_plain_dispatcher
+from bridge.projections.handlers.off_loop import in_loop, is_off_loop, off_loop
 from bridge.projections.handlers.sessions import is_failed_flush, with_session
-from bridge.projections.handlers.time_limit import CallTimer
+from bridge.projections.handlers.signatures import is_async
+from bridge.projections.handlers.time_limit import CallTimer, HandlerTimeoutError
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import GuardedStore
 
@@ -60,15 +65,19 @@ class Deliverer:
         self._concurrency = projection.concurrency
         self._in_batches = projection.batch_handler is not None
         self._in_transaction = on_reset is not None or projection.delivery == "exactly_once"
+        wraps_plain = False
         if on_reset:
             function = _as_handler(with_session(on_reset, 0))
         elif self._in_transaction:
             function = with_session(projection.function, 1)
+            has_plain_session = is_async(function) and not is_async(projection.function)
+            wraps_plain = has_plain_session or is_plain_dispatcher(function)
         else:
             function = projection.function
-        self._caller = HandlerCaller(function, store)
+        self._caller = HandlerCaller(function, store, wraps_plain=wraps_plain)
         self._guarded = store if isinstance(store, GuardedStore) else None
         self._until_ended = getattr(store, "until_ended", None) if self._in_transaction else None
+        self._end_waits = getattr(store, "end_lock_waits", None) if self._in_transaction else None
 
     @property
     def current(self) -> Event | None:
@@ -84,7 +93,7 @@ class Deliverer:
 
         Args:
             tx: the transaction; not used for ``at_least_once``.
-            must_stop: asked between two events.
+            must_stop: asked between two events, on any thread.
 
         Raises:
             HandlerFailedError, BatchInterruptedError, RepeatBatchError
@@ -93,18 +102,58 @@ class Deliverer:
             await self._deliver_concurrently(events, must_stop)
             return
         with self._limit(tx) as limit:
-            if not self._in_batches:
-                for index, event in enumerate(events):
-                    if index and must_stop():
-                        raise BatchInterruptedError(index)
-                    await self._call(event, tx, index, limit)
-            elif events:
-                await self._call(list(events), tx, None if len(events) > 1 else 0, limit)
+            if self._in_batches:
+                await self._deliver_as_batch(events, tx, limit)
+            elif isinstance(tx, AsyncConnection) and self._runs_off_loop and events:
+                await self._deliver_off_loop(events, tx, must_stop, limit)
+            else:
+                await self._deliver_each(events, tx, must_stop, limit)
 
     async def call_with_transaction(self, tx: Any) -> None:
         """Call `on_reset`. Raises HandlerFailedError or RepeatBatchError."""
         with self._limit(tx) as limit:
             await self._call(None, tx, None, limit)
+
+    @property
+    def _runs_off_loop(self) -> bool:
+        return self._in_transaction and self._caller.runs_off_loop
+
+    async def _deliver_as_batch(self, events: Sequence[Event], tx: Any, limit: CallTimer) -> None:
+        if len(events) > 1 and self._end_waits:
+            await self._end_waits(tx)
+        if events:
+            await self._call(list(events), tx, None if len(events) > 1 else 0, limit)
+
+    async def _deliver_each(
+        self, events: Sequence[Event], tx: Any, must_stop: Callable[[], bool], limit: CallTimer
+    ) -> None:
+        for index, event in enumerate(events):
+            if index and must_stop():
+                raise BatchInterruptedError(index)
+            if index == 1 and self._end_waits:
+                await in_loop(self._end_waits(tx))
+            await self._call(event, tx, index, limit)
+
+    async def _deliver_off_loop(
+        self, events: Sequence[Event], tx: Any, must_stop: Callable[[], bool], limit: CallTimer
+    ) -> None:
+        """Make all calls in one trip to a thread, because a trip costs as much as a statement."""
+        index, has_ended = 0, False
+
+        def before_next() -> bool:
+            nonlocal index
+            index += 1
+            return has_ended or must_stop()
+
+        try:
+            await off_loop(tx, lambda: self._deliver_each(events, tx, before_next, limit))
+        except BaseException:
+            has_ended = True
+            try:
+                limit.end(failed=True)
+            except HandlerTimeoutError as e:
+                raise HandlerFailedError(index, e) from e
+            raise
 
     async def _deliver_concurrently(
         self, events: Sequence[Event], must_stop: Callable[[], bool]
@@ -187,6 +236,8 @@ def _as_handler(on_reset: Callable[[Any], object]) -> Callable[[None, Any], obje
 def _propagates(error: BaseException) -> bool:
     """Return whether a handler's exception concerns the worker rather than the event."""
     if isinstance(error, asyncio.CancelledError):
+        if is_off_loop():  # no cancellation reaches a thread
+            return False
         task = asyncio.current_task()
         return task is None or task.cancelling() > 0  # else it awaited something that was cancelled
     return isinstance(error, RepeatBatchError | KeyboardInterrupt | GeneratorExit)

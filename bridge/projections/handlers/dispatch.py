@@ -15,6 +15,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError, shortened
 from bridge.projections.handlers.calling import call_with, finish
+from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.handlers.sessions import (
     SessionClass,
     call_in_session,
@@ -30,7 +31,7 @@ from bridge.writer.events import Event as WriterEvent
 from bridge.writer.events import is_model_class
 from bridge.writer.models import ModelCodec
 
-__all__ = ["Dispatcher"]
+__all__ = ["Dispatcher", "is_plain_dispatcher"]
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _Role = Literal["payload", "event", "tx"]
@@ -151,7 +152,7 @@ class Dispatcher:
         return function
 
     async def __call__(self, event: Event, tx: Any = None) -> None:
-        """Apply one event. Without `tx`, a plain function runs on a thread."""
+        """Apply one event. A plain function runs on a thread."""
         if event.deleted and self._deletions is not None:
             await self._deletions.call(event, tx)
         elif (route := self._routes.get(event.type)) is not None:
@@ -182,6 +183,14 @@ class Dispatcher:
         return function
 
 
+def is_plain_dispatcher(handler: Any) -> bool:
+    """Return whether a handler is a `Dispatcher` that has only plain functions."""
+    if type(handler).__call__ is not Dispatcher.__call__:
+        return False
+    routes = [*handler._routes.values(), handler._deletions]
+    return all(route.is_plain for route in routes if route is not None)
+
+
 class _Route:
     """A registered function, and the meaning of its parameters. Raises ConfigError."""
 
@@ -189,7 +198,7 @@ class _Route:
         self.name = name_of(function)
         self.parser: PayloadParser | None = None
         self._function = function
-        self._plain = not is_async(function)
+        self.is_plain = not is_async(function)
         self._session: SessionClass | None = None
         self._roles: dict[str, _Role] = {}
         self._defaults: dict[str, object] = {}
@@ -213,8 +222,10 @@ class _Route:
             return self._function(*bound.args, **bound.kwargs)
 
         if not self._takes_tx:
-            on_thread = self._plain and tx is None
-            await finish(await call_on_thread(call) if on_thread else call())
+            if not self.is_plain:
+                await finish(call())
+            else:
+                await finish(await (call_on_thread(call) if tx is None else call_plain(tx, call)))
         elif tx is None:
             raise HandlerMisuseError(
                 f"{self.name} takes a transaction, which only delivery=exactly_once provides"
@@ -222,7 +233,7 @@ class _Route:
         elif self._session is not None:
             await call_in_session(self._function, self._session, tx, call)
         else:
-            await call_with(tx, call, plain=self._plain)
+            await call_with(tx, call, plain=self.is_plain)
 
     def _add(self, parameter: inspect.Parameter) -> None:
         where = f"parameter {parameter.name!r} of {self.name}"

@@ -16,6 +16,7 @@ from sqlalchemy.orm import Session
 
 from bridge.errors import ConfigError
 from bridge.projections.handlers.calling import call_with, finish
+from bridge.projections.handlers.off_loop import off_loop, run_sync
 from bridge.projections.handlers.signatures import defined_at, is_async, name_of, resolved
 from bridge.projections.stores.base import HandlerMisuseError
 
@@ -113,25 +114,33 @@ async def call_in_session(
     """
     if not isinstance(tx, AsyncConnection):
         await call_with(tx, call, plain=issubclass(kind, Session))
-        return
+    elif issubclass(kind, Session):
+        await off_loop(tx, lambda: _call_and_flush(function, kind, tx, call))
+    else:
+        await _call_and_flush(function, kind, tx, call)
+
+
+async def _call_and_flush(
+    function: _Function, kind: SessionClass, tx: AsyncConnection, call: Callable[[Any], object]
+) -> None:
     session: Any = kind(tx if issubclass(kind, AsyncSession) else tx.sync_connection, **_OPTIONS)  # type: ignore[arg-type]
     plain: Session = getattr(session, "sync_session", session)
     flushing = False
     try:
-        await tx.run_sync(lambda _: plain.connection())  # so that the guard sees a rollback
+        await run_sync(tx, lambda _: plain.connection())  # so that the guard sees a rollback
         if session is plain:
             await call_with(tx, lambda _: call(plain), plain=True)
         else:
             await finish(call(session))
         flushing = True
-        await tx.run_sync(lambda _: _flush(plain))
+        await run_sync(tx, lambda _: _flush(plain))
     except Exception as e:
         vars(e)[_FAILED_FLUSH] = flushing or not plain.is_active  # its class may be frozen
         if flushing:
             vars(e)[_FLUSH_LOCATION] = defined_at(function)
         raise
     finally:
-        await tx.run_sync(lambda _: plain.close())
+        await run_sync(tx, lambda _: plain.close())
 
 
 def flush_location(error: BaseException) -> str | None:

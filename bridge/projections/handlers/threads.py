@@ -16,7 +16,7 @@ from typing import TypeAlias
 
 from bridge.projections.handlers.hosting import thread_scope
 
-__all__ = ["call_on_thread", "thread_override"]
+__all__ = ["call_on_thread", "start_on_thread", "thread_override"]
 
 thread_override = ContextVar[Callable[..., Awaitable[object]] | None]("override", default=None)
 """Replaces `call_on_thread` where a test needs the calls on its own thread."""
@@ -33,6 +33,11 @@ async def call_on_thread(function: Callable[..., object], *arguments: object) ->
     """Return a function's result. If this is cancelled, the function runs on unobserved."""
     if override := thread_override.get():
         return await override(function, *arguments)
+    return await asyncio.wrap_future(start_on_thread(function, *arguments))
+
+
+def start_on_thread(function: Callable[..., object], *arguments: object) -> Future[object]:
+    """Start a function, and return its future."""
     try:
         calls = _idle.pop()
     except IndexError:
@@ -41,7 +46,7 @@ async def call_on_thread(function: Callable[..., object], *arguments: object) ->
     outcome: Future[object] = Future()
     outcome.set_running_or_notify_cancel()
     calls.put((partial(copy_context().run, _in_scope, function, *arguments), outcome))
-    return await asyncio.wrap_future(outcome)
+    return outcome
 
 
 def _in_scope(function: Callable[..., object], *arguments: object) -> object:

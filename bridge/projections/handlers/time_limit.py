@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, Self
 
 from bridge.envelope.inbound import Event
+from bridge.projections.handlers.off_loop import is_off_loop
 from bridge.projections.stores.base import HandlerMisuseError
 
 __all__ = ["NOT_GIVEN", "CallTimer", "HandlerTimeoutError", "slow_s"]
@@ -33,6 +34,9 @@ def slow_s(timeout_s: float | None) -> float:
 class CallTimer:
     """Watches the calls in a block with one timer, because one for each would cost much CPU.
 
+    `begin` and `end` may be called on another thread while the task waits for it. The task must
+    then call `end` too, which takes back its cancellation.
+
     Args:
         on_slow: gets the event of a call that has run for `slow_s`.
         until_ended: returns the reason once the calls' transaction is gone. The call then fails.
@@ -53,13 +57,15 @@ class CallTimer:
         self._loop = asyncio.get_running_loop()
         self._task = asyncio.current_task()
         self._timer: asyncio.TimerHandle | None = None
-        self._calls = 0
+        self._calls = self._slow_call = 0
         self._began_s = 0.0
-        self._is_slow = self._is_calling = False
+        self._is_calling = False
         self._why_cancelled = ""
         self._ending = asyncio.create_task(self._cancel_after(until_ended)) if until_ended else None
 
     def __enter__(self) -> Self:
+        if self._timeout_s is not None:
+            self._timer = self._loop.call_later(slow_s(self._timeout_s), self._check)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -70,18 +76,16 @@ class CallTimer:
 
     def begin(self, event: Event | None) -> None:
         """Start the clock of a call."""
-        self.event, self._began_s, self._calls = event, self._loop.time(), self._calls + 1
-        self._is_calling = True
-        if self._timer is None and event is not None and self._timeout_s is not None:
-            self._watch()
+        self._began_s, self._calls = self._loop.time(), self._calls + 1
+        self.event, self._is_calling = event, True
 
     def end(self, *, failed: bool) -> None:
         """Stop the clock. Raises HandlerTimeoutError if the call has failed by running out."""
         self.event, self._is_calling = None, False
-        if self._is_slow and self._timer is not None:  # it is set too late for the next call
-            self._timer.cancel()
-            self._timer = None
-        self._is_slow = False
+        if is_off_loop():
+            if self._why_cancelled:
+                raise HandlerTimeoutError(self._why_cancelled)
+            return
         why, self._why_cancelled = self._why_cancelled, ""
         if why and self._task is not None and self._task.uncancel() == 0 and failed:
             raise HandlerTimeoutError(why)
@@ -94,23 +98,22 @@ class CallTimer:
             self._why_cancelled = why
             self._task.cancel()
 
-    def _watch(self) -> None:
-        at_s = self._began_s + slow_s(self._timeout_s)
-        self._timer = self._loop.call_at(at_s, self._check, self._calls)
-
-    def _check(self, call: int) -> None:
-        self._timer = None
-        if self.event is None or self._task is None:
-            return
-        if call != self._calls:
-            self._watch()
-        elif self._is_slow:
-            self._cancel(
-                f"the handler did not return within {self._timeout_s:g} s; shorten it, or "
-                "raise timeout_s"
-            )
-        else:
-            self._is_slow = True
-            if self._timeout_s is not None and math.isfinite(self._timeout_s):
-                self._timer = self._loop.call_at(self._began_s + self._timeout_s, self._check, call)
-            self._on_slow(self.event)
+    def _check(self) -> None:
+        """Report or cancel the present call if that is due, and set the timer again."""
+        timeout_s, slow_after_s = self._timeout_s or math.inf, slow_s(self._timeout_s)
+        event, call, began_s, now_s = self.event, self._calls, self._began_s, self._loop.time()
+        next_s = now_s + slow_after_s  # no later call can be slow before that
+        if event is not None and now_s < began_s + slow_after_s:
+            next_s = began_s + slow_after_s
+        elif event is not None:
+            if self._slow_call != call:
+                self._slow_call = call
+                self._on_slow(event)
+            if now_s < began_s + timeout_s:
+                next_s = min(next_s, began_s + timeout_s)
+            else:
+                self._cancel(
+                    f"the handler did not return within {timeout_s:g} s; shorten it, or "
+                    "raise timeout_s"
+                )
+        self._timer = self._loop.call_at(next_s, self._check)

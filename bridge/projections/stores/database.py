@@ -1,6 +1,7 @@
 """The connections and transactions of a `SqlStore`."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import (
     AbstractAsyncContextManager,
@@ -31,12 +32,13 @@ from bridge.projections.stores.errors import (
     translate_errors,
 )
 from bridge.projections.stores.own_session import OwnSession
-from bridge.projections.stores.shared_tables import SharedTables
+from bridge.projections.stores.read_locks import LearnedLocks
+from bridge.projections.stores.statement_watch import StatementWatch
 from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import TransactionGuard
 from bridge.projections.stores.turns import Turn, TurnNotTakenError, progress_of_others
 
-__all__ = ["COMMITTED_EARLY", "ReadModelDatabase", "guard_of"]
+__all__ = ["COMMITTED_EARLY", "ReadModelDatabase", "guard_of", "watch_of"]
 
 COMMITTED_EARLY: Final = "committed-early:"
 """Precedes the topic id of a row of offsets while a handler runs whose commit cannot be refused.
@@ -53,7 +55,7 @@ _DIALECTS: Final[Mapping[str, type[StoreDialect]]] = {
     "mariadb": MysqlStoreDialect,
 }
 
-_guards: dict[Connection | None, TransactionGuard] = {}
+_watches: dict[Connection | None, StatementWatch] = {}
 """The transactions that handlers are using."""
 
 
@@ -89,7 +91,7 @@ class ReadModelDatabase:
         self.dialect = _DIALECTS[name](tables, engine.dialect)
         self._is_mysql = isinstance(self.dialect, MysqlStoreDialect)
         self.own_session = OwnSession(self.dialect, remembers=self._is_mysql and self._owns_engine)
-        self.shared_tables = SharedTables(engine.url, self.dialect, isolation_level)
+        self._learned = defaultdict[object, LearnedLocks](LearnedLocks)
         self.max_idle_s = max_idle_s
         self.outdated: SetupError | None = None
         """Why the tables could not be migrated. They can then be read, but not changed."""
@@ -229,8 +231,13 @@ class ReadModelDatabase:
                         raise ClaimLostError
                 elif record is not None:
                     await record(connection)
-            _guards[connection.sync_connection] = guard
-            transaction.callback(_guards.pop, connection.sync_connection)
+            learned = self._learned[offsets["projection"]]
+            watch = StatementWatch(
+                connection, guard, self.dialect, learned, takes_turns=turn is not None
+            )
+            _watches[connection.sync_connection] = watch
+            transaction.callback(_watches.pop, connection.sync_connection)
+            transaction.enter_context(watch.giving_way())
             transaction.push_async_callback(guard.stop)
             await guard.start()
             self.own_session.hand_over(connection)
@@ -245,7 +252,7 @@ class ReadModelDatabase:
                 break
         async with transaction:
             try:
-                with self.shared_tables.watching(connection, str(offsets["projection"])):
+                with watch_of(connection).listening():
                     yield connection
             finally:  # USE has no local form, and the application may get this connection next
                 if self._is_mysql and not self._owns_engine:
@@ -326,7 +333,12 @@ class ReadModelDatabase:
 
 def guard_of(tx: AsyncConnection) -> TransactionGuard:
     """Return the guard of a transaction that `ReadModelDatabase.guarded` has opened."""
-    return _guards[tx.sync_connection]
+    return watch_of(tx).guard
+
+
+def watch_of(tx: AsyncConnection) -> StatementWatch:
+    """Return the watch of such a transaction."""
+    return _watches[tx.sync_connection]
 
 
 @contextmanager
@@ -349,8 +361,8 @@ def _end_failed_commit(connection: Connection) -> None:
 
 def _note_error(context: ExceptionContext) -> None:
     close_failed_cursor(context.original_exception)
-    if (guard := _guards.get(context.connection)) is not None:
-        guard.note_error(context.sqlalchemy_exception or context.original_exception)
+    if (watch := _watches.get(context.connection)) is not None:
+        watch.note_error(context.sqlalchemy_exception or context.original_exception)
 
 
 async def _driver(connection: AsyncConnection) -> Any:

@@ -25,7 +25,9 @@ __all__ = [
     "is_conflict",
     "is_duplicate",
     "is_gone",
+    "is_lock_timeout",
     "is_protocol_error",
+    "is_refused_sql",
     "is_transient",
     "translate_commit_errors",
     "translate_errors",
@@ -34,7 +36,11 @@ __all__ = [
 _CONFLICT: Final = ("40001", "40P01", "mysql 1020", "mysql 1213")
 """A row has changed since the snapshot, or a deadlock."""
 
-_BUSY: Final = (*_CONFLICT, "55P03", "mysql 1205", "SQLITE_BUSY", "SQLITE_LOCKED")
+_LOCK_TIMEOUT: Final = ("55P03", "mysql 1205", "mysql 3572")
+_REFUSED_SQL: Final = ("0A", "42", "mysql 1064", "mysql 1142", "mysql 1221")
+"""A statement's form is wrong or not supported, or the role lacks a privilege for it."""
+
+_BUSY: Final = (*_CONFLICT, *_LOCK_TIMEOUT, "SQLITE_BUSY", "SQLITE_LOCKED")
 _DUPLICATE: Final = ("23505", "mysql 1062")
 
 _SESSION_ENDED: Final = (
@@ -64,6 +70,16 @@ def code_of(error: BaseException) -> str:
 def is_busy(error: BaseException) -> bool:
     """Return whether a statement met a deadlock, a serialization failure or a lock time-out."""
     return code_of(error).startswith(_BUSY)
+
+
+def is_lock_timeout(error: BaseException) -> bool:
+    """Return whether a statement has given up waiting for a lock, or was told not to wait."""
+    return code_of(error) in _LOCK_TIMEOUT
+
+
+def is_refused_sql(error: BaseException) -> bool:
+    """Return whether a server has refused a statement, whatever the rows are."""
+    return code_of(error).startswith(_REFUSED_SQL)
 
 
 def is_conflict(error: BaseException) -> bool:

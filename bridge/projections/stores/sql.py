@@ -24,10 +24,11 @@ from bridge.core.projection.offsets import (
 )
 from bridge.errors import ConfigError, OperatorError
 from bridge.migrations.read_models import roll_back_prepared_batches
+from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, ClaimLostError
 from bridge.projections.stores.control import StoreControl
-from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, guard_of
+from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, watch_of
 from bridge.projections.stores.dialects.base import ELSEWHERE, HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
@@ -225,7 +226,13 @@ class SqlStore:
         )
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
-        await guard_of(tx).after_handler(failed=failed)
+        watch = watch_of(tx)
+        watch.call_ended(failed=failed)
+        await watch.guard.after_handler(failed=failed)
+
+    async def end_lock_waits(self, tx: AsyncConnection) -> None:
+        """Have the batch give way at a lock from now on, because it holds those of other events."""
+        await watch_of(tx).end_lock_waits()
 
     async def until_ended(self, tx: AsyncConnection) -> str:
         """Wait until the server has ended the transaction of a hung call, and return the reason."""
@@ -234,7 +241,7 @@ class SqlStore:
     async def call_plain(
         self, tx: AsyncConnection, function: Callable[[Connection], object]
     ) -> None:
-        await tx.run_sync(function)
+        await call_plain(tx, function)
 
     def is_gone(self, error: BaseException) -> bool:
         return is_gone(error)

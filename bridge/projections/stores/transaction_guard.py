@@ -12,8 +12,10 @@ from sqlalchemy import Connection, event
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from bridge.projections.handlers.off_loop import in_loop
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.projections.stores.errors import code_of, is_busy, is_gone
+from bridge.projections.stores.read_locks import Run
 from bridge.projections.stores.turns import Turn
 
 __all__ = ["ENDED", "IN_FAILED_TRANSACTION", "SESSION_ID", "TransactionGuard"]
@@ -92,6 +94,21 @@ class TransactionGuard(ABC):
             "raise the store's max_idle_s"
         )
 
+    @property
+    def can_end_lock_waits(self) -> bool:
+        """False if `end_lock_waits` only shortens them."""
+        return True
+
+    async def end_lock_waits(self) -> None:  # noqa: B027
+        """Make statements fail if they meet a lock, until the transaction ends."""
+
+    def take_table_turn(self, number: int, run: Run) -> bool:  # noqa: ARG002
+        """Take a lock until the transaction ends, in a call of a handler; False if it is taken."""
+        return True
+
+    def inspect(self, statement: str) -> None:  # noqa: B027
+        """Raise HandlerMisuseError if a handler's statement must not be sent."""
+
     def note_error(self, error: BaseException) -> None:
         """Record the error of a statement, which the handler may catch."""
         if self._error is None or not is_busy(self._error):
@@ -112,7 +129,7 @@ class TransactionGuard(ABC):
             raise HandlerMisuseError(ENDED)
         # A later rollback of a savepoint left open would undo the events after this one.
         while not failed and (savepoint := connection.get_nested_transaction()) is not None:
-            await savepoint.commit()
+            await in_loop(savepoint.commit())
 
     async def confirm(self) -> None:
         """Raise HandlerMisuseError unless this is still the transaction that was started."""
@@ -154,7 +171,7 @@ class TransactionGuard(ABC):
 
     async def _ping(self) -> Exception | None:
         try:
-            await self._connection.exec_driver_sql("SELECT 1")
+            await in_loop(self._connection.exec_driver_sql("SELECT 1"))
         except Exception as e:  # noqa: BLE001 - the caller classifies it
             return e
         return None

@@ -211,6 +211,7 @@ SOUND = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:coroutine 'apply' was never awaited")  # the first task's
 @pytest.mark.parametrize("kind", SOUND)
 @pytest.mark.sampled
 def test_each_event_is_applied_once(model: Model, kind: str) -> None:

@@ -146,7 +146,7 @@ def test_the_memory_store_loses_no_update():
 
 def test_parallel_batches_run_at_once(url):
     _race(Adding(meet=True), [SqlStore(url), SqlStore(url)], [1], parallel=True)
-    assert run_sql(url, "SELECT n FROM total") == [(1,)]
+    assert run_sql(url, "SELECT n FROM total") == [(2,)]
 
 
 def test_a_conflict_of_parallel_batches_uses_no_attempt(url):

@@ -7,13 +7,15 @@ stored yet.
 
 import math
 import re
+from collections.abc import Mapping
 from contextlib import closing
-from typing import Any, Final, NoReturn
+from typing import Final, NoReturn
 
 from sqlalchemy import Connection, event
 
 from bridge.projections.stores.base import HandlerMisuseError
-from bridge.projections.stores.errors import code_of, is_busy
+from bridge.projections.stores.errors import is_busy, is_lock_timeout
+from bridge.projections.stores.read_locks import Run
 from bridge.projections.stores.transaction_guard import ENDED, TransactionGuard
 from bridge.projections.stores.turns import TURN_WAIT_S, Turn, TurnNotTakenError
 
@@ -31,7 +33,8 @@ _ENDING: Final = re.compile(
 )
 _DRIVER_CALLS: Final = ("autocommit", "begin", "commit", "rollback")
 _IMPLICIT: Final = f"{ENDED}; TRUNCATE, LOCK TABLES and DDL statements also commit"
-_LOCK_WAIT_TIMEOUT: Final = "mysql 1205"
+_TABLE_WAIT_S: Final = 2
+"""The server finds no deadlock between a named lock and a row's, so the batch soon starts again."""
 
 
 def ends_transaction(statement: str) -> bool:
@@ -44,6 +47,7 @@ class MysqlGuard(TransactionGuard):
 
     refuses_commits = False
     _restore: tuple[str, ...] = ()
+    _table_wait_s = _TABLE_WAIT_S
     _is_watching = _has_refused = False
 
     async def begin(self, lock_wait_s: int | None, isolation_level: str | None) -> None:
@@ -65,10 +69,30 @@ class MysqlGuard(TransactionGuard):
     async def start(self) -> None:
         await self._connection.exec_driver_sql("SAVEPOINT bridge_guard")
         await super().start()
-        event.listen(self._connection.sync_connection, "before_cursor_execute", self._inspect)
         for name in _DRIVER_CALLS:
             setattr(self._driver, name, _refuse)
         self._is_watching = True
+
+    @property
+    def can_end_lock_waits(self) -> bool:
+        return bool(getattr(self._connection.dialect, "is_mariadb", False))
+
+    async def end_lock_waits(self) -> None:
+        self._table_wait_s = 0
+        await self._set({"innodb_lock_wait_timeout": 0 if self.can_end_lock_waits else 1})
+
+    def take_table_turn(self, number: int, run: Run) -> bool:
+        name = f"'bridge_table_{number}'"
+        release = f"@bridge_turn = RELEASE_LOCK({name})"
+        if release in self._restore:
+            return True
+        self._restore = (*self._restore, release)
+        return bool(run(f"SELECT GET_LOCK({name}, {self._table_wait_s})", None)[0][0])
+
+    def inspect(self, statement: str) -> None:
+        if ends_transaction(statement):
+            self._has_refused = True
+            raise HandlerMisuseError(_IMPLICIT)
 
     async def stop(self) -> None:
         self._stop_watching()
@@ -83,15 +107,18 @@ class MysqlGuard(TransactionGuard):
 
     async def _set_limits(self, lock_wait_s: int | None) -> None:
         event.listen(self._connection.sync_connection, "rollback", self._roll_back)
-        # Neither server has settings that end with the transaction.
         limits = {
             "wait_timeout": math.ceil(self._max_idle_s),
             "innodb_lock_wait_timeout": lock_wait_s,
         }
-        if limits := {name: value for name, value in limits.items() if value}:
-            saved = (f"@bridge_{name} = @@{name}, @@{name} = {s}" for name, s in limits.items())
-            await self._connection.exec_driver_sql(f"SET {', '.join(saved)}")
-            self._restore = tuple(f"@@{name} = @bridge_{name}" for name in limits)
+        if given := {name: value for name, value in limits.items() if value}:
+            await self._set(given)
+
+    async def _set(self, limits: Mapping[str, int]) -> None:
+        """Neither server has settings that end with the transaction, so save the former ones."""
+        saved = (f"@bridge_{name} = @@{name}, @@{name} = {s}" for name, s in limits.items())
+        await self._connection.exec_driver_sql(f"SET {', '.join(saved)}")
+        self._restore = (*self._restore, *(f"@@{name} = @bridge_{name}" for name in limits))
 
     async def _isolate(self, level: str | None) -> None:
         if level is not None:
@@ -104,17 +131,11 @@ class MysqlGuard(TransactionGuard):
         if self._has_refused:
             raise HandlerMisuseError(_IMPLICIT)
         # After a deadlock the rollback of a savepoint fails too, and its error replaces the first.
-        return error is not None and is_busy(error) and (failed or not _is_time_out(error))
-
-    def _inspect(self, _connection: Connection, _cursor: Any, statement: str, *_: Any) -> None:
-        if ends_transaction(statement):
-            self._has_refused = True
-            raise HandlerMisuseError(_IMPLICIT)
+        return error is not None and is_busy(error) and (failed or not is_lock_timeout(error))
 
     def _stop_watching(self) -> None:
         if self._is_watching:
             self._is_watching = False
-            event.remove(self._connection.sync_connection, "before_cursor_execute", self._inspect)
             for name in _DRIVER_CALLS:
                 delattr(self._driver, name)
 
@@ -137,7 +158,3 @@ class MysqlGuard(TransactionGuard):
 
 def _refuse(*_: object) -> NoReturn:
     raise HandlerMisuseError(ENDED)
-
-
-def _is_time_out(error: BaseException) -> bool:
-    return code_of(error) == _LOCK_WAIT_TIMEOUT

@@ -3,6 +3,7 @@
 from typing import Final
 
 from bridge.projections.stores.errors import code_of, is_busy
+from bridge.projections.stores.read_locks import Run
 from bridge.projections.stores.transaction_guard import IN_FAILED_TRANSACTION, TransactionGuard
 from bridge.projections.stores.turns import TURN_WAIT_S, Turn, TurnNotTakenError
 
@@ -57,6 +58,13 @@ class PostgresGuard(TransactionGuard):
             await self._connection.exec_driver_sql("SET LOCAL lock_timeout TO DEFAULT")
         await self._connection.exec_driver_sql(_DECLARE)
         await super().start()
+
+    async def end_lock_waits(self) -> None:
+        await self._connection.exec_driver_sql("SET LOCAL lock_timeout = '1ms'")  # 0 is no limit
+
+    def take_table_turn(self, number: int, run: Run) -> bool:
+        run(f"SELECT pg_advisory_xact_lock({number})", None)
+        return True
 
     @property
     def _max_idle_ms(self) -> int:

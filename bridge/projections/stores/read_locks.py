@@ -1,0 +1,174 @@
+"""Keep a handler that reads a row and writes it back from undoing the updates of others.
+
+Reads take no lock, until a call of the handler writes to a table that it has read. Before that
+write its reads are run again, this time with locks, and the batch is repeated if their result has
+changed. From then on the projection locks as it reads that table.
+
+There are two locks. That of the rows keeps everybody out. The table's turn keeps out only other
+projections, but covers what has no row to lock: a row that is missing, or a sum of the table.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from bridge.logs import get_logger
+from bridge.projections.stores.locking_sql import Query, Statement, overwritten_tables, query_of
+from bridge.projections.stores.repeats import RepeatBatchError
+
+__all__ = ["LearnedLocks", "ReadLocks", "Run"]
+
+Run = Callable[[str, Any], Sequence[Any]]
+"""Runs a statement on the handler's connection, and returns its rows."""
+
+_log = get_logger("bridge.projection")
+
+_NO_ROWS: Final = "[]"
+_REFUSALS: Final = 2
+"""After so many a query runs without its lock. One may come from a change of the table."""
+
+
+@dataclass(slots=True)
+class LearnedLocks:
+    """What one projection's batches have shown so far.
+
+    Attributes:
+        tables: those that a call reads and then writes; True if it changes their existing rows.
+        refusals: by a query's shape, how often in a row the server has refused it with a lock.
+        unlocked: the shapes that have then run without one.
+    """
+
+    tables: dict[str, bool] = field(default_factory=dict)
+    refusals: Counter[object] = field(default_factory=Counter)
+    unlocked: set[object] = field(default_factory=set)
+
+
+@dataclass(slots=True, eq=False)
+class _Read:
+    """A query that has run without some lock. `rows` is None if it cannot be compared."""
+
+    query: Query
+    statement: Statement
+    rows: str | None = None
+
+
+class ReadLocks:
+    """Locks the reads of one transaction.
+
+    Args:
+        take_turn: takes a table's turn until the transaction ends.
+    """
+
+    def __init__(
+        self, learned: LearnedLocks, vendor: str, take_turn: Callable[[str, Run], None]
+    ) -> None:
+        self._learned = learned
+        self._tables = dict(learned.tables)  # another worker may learn in the middle of a call
+        self._vendor = vendor
+        self._take_turn = take_turn
+        self._tables_read: set[str] = set()
+        self._reads: list[_Read] = []
+        self._running: _Read | None = None
+        self._locking: Query | None = None
+
+    def before(self, sql: str, values: Any, run: Run) -> str:
+        """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
+        self._running = self._locking = None
+        if (query := query_of(sql, self._vendor)) is None:
+            if self._tables_read:
+                self._before_write(sql, run)
+            return sql
+        self._tables_read |= query.tables
+        if not all(map(self._tables.get, query.tables)):
+            self._running = _Read(query, (sql, values))
+            self._reads.append(self._running)
+        return self._lock(query, (sql, values), run)
+
+    def after(self, cursor: Any) -> None:
+        """Note the result of the statement that has just run."""
+        self._note_success()
+        read, self._running = self._running, None
+        if read and read.query.is_repeatable and (rows := _peek(cursor)) is not None:
+            read.rows = _comparable(rows)
+
+    def call_ended(self) -> None:
+        self._tables_read.clear()
+        self._reads.clear()
+
+    def note_refusal(self) -> bool:
+        """Note that the server has refused a statement; return whether its lock may be why."""
+        query, self._locking = self._locking, None
+        if query is None:
+            return False
+        if self._is_refused(query):  # it fails without the lock too
+            del self._learned.refusals[query.shape]
+            return False
+        self._learned.refusals[query.shape] += 1
+        return True
+
+    def _is_refused(self, query: Query) -> bool:
+        return self._learned.refusals[query.shape] >= _REFUSALS
+
+    def _note_success(self) -> None:
+        query, self._locking = self._locking, None
+        if query is None or query.shape in self._learned.unlocked:
+            return
+        if not self._is_refused(query):
+            self._learned.refusals.pop(query.shape, None)
+            return
+        self._learned.unlocked.add(query.shape)
+        hint = "if the handler writes these rows back, lock them first with SELECT … FOR UPDATE"
+        _log.warning("read_not_locked", tables=sorted(query.tables), hint=hint)
+
+    def _lock(self, query: Query, statement: Statement, run: Run) -> str:
+        sql, values = statement
+        written = sorted(query.tables & self._tables.keys())
+        for table in written:
+            self._take_turn(table, run)
+        changed = [table for table in written if self._tables[table]]
+        if not changed:
+            return sql
+        self._locking = query
+        if self._is_refused(query):
+            return sql
+        before, locking_sql = query.locking(changed, values)
+        for lock in before:
+            run(*lock)
+        return locking_sql
+
+    def _before_write(self, sql: str, run: Run) -> None:
+        for table, changes_rows in overwritten_tables(sql, self._vendor).items():
+            is_covered = table in self._tables and self._tables[table] >= changes_rows
+            if is_covered or table not in self._tables_read:
+                continue
+            self._tables[table] = changes_rows
+            self._learned.tables[table] = changes_rows or self._learned.tables.get(table, False)
+            for read in [read for read in self._reads if table in read.query.tables]:
+                self._confirm(read, run)
+
+    def _confirm(self, read: _Read, run: Run) -> None:
+        if read.rows is None:
+            raise RepeatBatchError
+        rows = run(self._lock(read.query, read.statement, run), read.statement[1])
+        self._note_success()
+        if _comparable(rows) != read.rows:
+            raise RepeatBatchError
+        if read.rows == _NO_ROWS:  # it has no row to lock, and the call may now insert one
+            self._reads.remove(read)
+
+
+def _peek(cursor: Any) -> Iterable[Any] | None:
+    """Return a query's rows without consuming them; None if they are still on the server."""
+    if getattr(cursor, "server_side", False) or getattr(cursor, "name", None):
+        return None
+    if not hasattr(cursor, "scroll") or hasattr(cursor, "_rows"):
+        return getattr(cursor, "_rows", None)  # SQLAlchemy's adapters, and the drivers of MySQL
+    if rows := cursor.fetchall():
+        cursor.scroll(0, "absolute")
+    return list(rows)
+
+
+def _comparable(rows: Iterable[Any]) -> str:
+    """Return rows as text, because the handler may change a value of theirs, such as a dict."""
+    return repr([tuple(row) for row in rows])

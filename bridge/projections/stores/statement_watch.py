@@ -1,0 +1,185 @@
+"""The one place that sees the statements of handlers, through SQLAlchemy and through Django.
+
+It also keeps a batch out of deadlocks with the application. A batch holds the locks of many events,
+in no order, and a database may end such a deadlock by failing the application's transaction. So
+only a batch's first event waits for a lock. If a later one meets a lock, the batch gives way.
+"""
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import Any, Final
+from zlib import crc32
+
+from sqlalchemy import event
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.projections.stores.base import causes
+from bridge.projections.stores.dialects.base import StoreDialect
+from bridge.projections.stores.errors import is_lock_timeout, is_refused_sql
+from bridge.projections.stores.locking_sql import without_waiting
+from bridge.projections.stores.read_locks import LearnedLocks, ReadLocks, Run
+from bridge.projections.stores.repeats import GiveWayError, RepeatBatchError
+from bridge.projections.stores.transaction_guard import TransactionGuard
+
+__all__ = ["StatementWatch"]
+
+_ROLLBACK: Final = re.compile(r"\s*ROLLBACK\b", re.IGNORECASE)
+
+
+class StatementWatch:
+    """Watches one transaction while handlers use it.
+
+    Args:
+        takes_turns: False for a projection whose batches are meant to run side by side.
+
+    Attributes:
+        observers: each gets the SQL of every statement, and may raise to refuse it. They run on the
+            handler's thread.
+    """
+
+    def __init__(
+        self,
+        connection: AsyncConnection,
+        guard: TransactionGuard,
+        dialect: StoreDialect,
+        learned: LearnedLocks,
+        *,
+        takes_turns: bool,
+    ) -> None:
+        self.observers: list[Callable[[str], object]] = [guard.inspect]
+        self._connection: Any = connection.sync_connection
+        self.guard = guard
+        self._dialect = dialect
+        self._takes_turns = takes_turns
+        self._vendor = vendor = connection.dialect.name.replace("mariadb", "mysql")
+        # SQLite has one writer at a time.
+        self._locks = None if vendor == "sqlite" else ReadLocks(learned, vendor, self._take_turn)
+        self._turns: set[str] = set()
+        self._calls = 0
+        self._may_wait = True
+        self._is_own_statement = False
+        self._repeat: RepeatBatchError | None = None
+
+    @contextmanager
+    def listening(self) -> Iterator[None]:
+        """Enclose the calls of a handler. Raises RepeatBatchError."""
+        with ExitStack() as listeners:
+            before = (self._connection, "before_cursor_execute", self._before_cursor_execute)
+            event.listen(*before, retval=True)
+            listeners.callback(event.remove, *before)
+            after = (self._connection, "after_cursor_execute", self._after_cursor_execute)
+            event.listen(*after)
+            listeners.callback(event.remove, *after)
+            yield
+        self._raise_repeat()
+
+    @contextmanager
+    def giving_way(self) -> Iterator[None]:
+        """Enclose the calls and the commit, and replace an error that this watch has caused."""
+        try:
+            yield
+        except Exception as e:
+            for cause in causes(e):
+                self._note_lock_timeout(cause)
+            if self._repeat is None or self._repeat is e:
+                raise
+            raise self._repeat from None
+
+    async def end_lock_waits(self) -> None:
+        """Make each further statement fail if it meets a lock."""
+        await self.guard.end_lock_waits()
+        self._may_wait = False
+
+    def before(self, sql: Any, values: Any, run: Run, *, many: bool) -> Any:
+        """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
+        if self._is_own_statement or not isinstance(sql, str):
+            return sql
+        for observe in self.observers:
+            observe(sql)
+        if self._locks is None:
+            return sql
+        if self._turns and _ROLLBACK.match(sql):  # PostgreSQL releases the locks of a savepoint
+            self._turns.clear()
+        run = partial(self._run_own, run)
+        try:
+            sql = self._locks.before(sql, values, partial(self._run_in_time, run))
+        except RepeatBatchError as e:
+            self._repeat = self._repeat or e  # the handler may catch it
+            raise
+        # Django may pass an iterator of values, which can be read only once.
+        all_values = [values] if not many else values if isinstance(values, list | tuple) else ()
+        return self._in_time(sql, all_values, run)
+
+    def after(self, cursor: Any) -> None:
+        """Call this when a statement has succeeded."""
+        if self._locks is not None and not self._is_own_statement:
+            self._locks.after(cursor)
+
+    def note_error(self, error: BaseException) -> None:
+        """Call this when a statement has failed. The handler may catch the error."""
+        self.guard.note_error(error)
+        self._note_lock_timeout(error)
+        if self._locks is not None and is_refused_sql(error) and self._locks.note_refusal():
+            self._repeat = self._repeat or GiveWayError(self._calls)
+
+    def call_ended(self, *, failed: bool) -> None:
+        """Call this after each call of the handler. Raises RepeatBatchError."""
+        self._raise_repeat()
+        self._calls += not failed
+        if self._locks is not None:
+            self._locks.call_ended()
+
+    def _raise_repeat(self) -> None:
+        if self._repeat is not None:
+            raise self._repeat
+
+    def _note_lock_timeout(self, error: BaseException) -> None:
+        if not self._may_wait and is_lock_timeout(error):
+            self._repeat = self._repeat or GiveWayError(self._calls)
+
+    def _take_turn(self, table: str, run: Run) -> None:
+        if not self._takes_turns or table in self._turns:
+            return
+        # Stores with different schemas may share a table, but MySQL's locks span all databases.
+        is_mysql = self._vendor == "mysql"
+        number = self._dialect.lock_number("table", table) if is_mysql else _table_lock(table)
+        if not self.guard.take_table_turn(number, run):
+            raise GiveWayError(self._calls)
+        self._turns.add(table)
+
+    def _in_time(self, sql: str, all_values: Any, run: Run) -> str:
+        """Return SQL that waits for no lock, where the session has no setting for that."""
+        if self._may_wait or self.guard.can_end_lock_waits:
+            return sql
+        before, sql = without_waiting(sql, all_values)
+        for statement in before:
+            run(*statement)
+        return sql
+
+    def _run_in_time(self, run: Run, sql: str, values: Any) -> Any:
+        return run(self._in_time(sql, (), run), values)
+
+    def _run_own(self, run: Run, sql: str, values: Any) -> Any:
+        self._is_own_statement = True
+        try:
+            return run(sql, values)
+        finally:
+            self._is_own_statement = False
+
+    def _before_cursor_execute(
+        self, _: object, __: object, sql: str, values: Any, *more: Any
+    ) -> Any:
+        return self.before(sql, values, self._run, many=more[-1]), values
+
+    def _after_cursor_execute(self, _: object, cursor: Any, *__: object) -> None:
+        self.after(cursor)
+
+    def _run(self, sql: str, values: Any) -> Any:
+        values = tuple(values) if isinstance(values, list) else values  # a list means many
+        return self._connection.exec_driver_sql(sql, values).all()
+
+
+def _table_lock(table: str) -> int:
+    return int.from_bytes(b"brdg") << 32 | crc32(table.encode())
