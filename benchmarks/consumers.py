@@ -16,7 +16,7 @@ from typing import Any
 
 import psycopg
 from aiokafka import AIOKafkaConsumer
-from sqlalchemy import text
+from sqlalchemy import Connection, create_engine, text
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
 
 from benchmarks.setting import JOURNAL, TAG
@@ -59,14 +59,18 @@ class _Meter:
         self.peaks_mb: list[float] = []
         self.done = asyncio.Event()
 
-    def count(self, events: int) -> None:
+    def count(self, events: int, loop: asyncio.AbstractEventLoop | None = None) -> None:
+        """Count events; a caller on another thread passes the event loop."""
         self._began_s = self._began_s or time.process_time()
         self._counted += events
         if self._counted * 10 >= self._events * (len(self.peaks_mb) + 1):
             self.peaks_mb.append(peak_mb())
         if self._counted >= self._events:
             self.cpu_s = time.process_time() - self._began_s
-            self.done.set()
+            if loop is None:
+                self.done.set()
+            else:
+                loop.call_soon_threadsafe(self.done.set)
 
 
 async def _batches(config: Config, meter: _Meter) -> AsyncIterator[tuple[_Rows, _Offsets]]:
@@ -119,6 +123,27 @@ async def _sqlalchemy_loop(config: Config, url: str, meter: _Meter, *, many: boo
     await engine.dispose()
 
 
+async def _synchronous_loop(config: Config, url: str, meter: _Meter) -> None:
+    engine = create_engine(sqlalchemy_url(url, "the URL").set(drivername="postgresql+psycopg"))
+    async for rows, offsets in _batches(config, meter):
+        with engine.begin() as tx:
+            for row in rows:
+                tx.execute(_UPSERT_TEXT, row)
+            tx.exec_driver_sql(_STORE_OFFSET, offsets)
+    engine.dispose()
+
+
+async def _by_plain_function(config: Config, url: str, meter: _Meter) -> None:
+    loop = asyncio.get_running_loop()
+
+    def handler(event: Event, tx: Connection) -> None:
+        meter.count(1, loop)
+        row = {"id": event.persistence_id, "customer": event.json()["customer"]}
+        tx.execute(_UPSERT_TEXT, row)
+
+    await _projection(config, url, meter, handler=handler)
+
+
 async def _by_event(config: Config, url: str, meter: _Meter) -> None:
     async def handler(event: Event, tx: AsyncConnection) -> None:
         meter.count(1)
@@ -163,6 +188,8 @@ CONSUMERS: dict[str, Callable[[Config, str, _Meter], Awaitable[None]]] = {
     "sqlalchemy-execute": partial(_sqlalchemy_loop, many=False),
     "handler": _by_event,
     "handler-on-driver": _by_event_on_driver,
+    "sqlalchemy-synchronous": _synchronous_loop,
+    "plain-handler": _by_plain_function,
 }
 
 

@@ -22,6 +22,7 @@ _RATIOS = (
     ("handler-on-driver", "execute"),
     ("batch_handler", "sqlalchemy-executemany"),
     ("handler", "sqlalchemy-execute"),
+    ("plain-handler", "sqlalchemy-synchronous"),
 )
 
 
@@ -33,17 +34,18 @@ def main() -> None:
     parser.add_argument(
         "--memory-rows", type=int, default=1_000_000, help="events for the memory run; 0: none"
     )
+    parser.add_argument("--only", nargs="+", choices=CONSUMERS, default=list(CONSUMERS))
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, open_setting(Path(folder)) as setting:
         if options.rounds:
-            _cpu(setting, options.rows, options.rounds)
+            _cpu(setting, options.rows, options.rounds, options.only)
         if options.memory_rows:
             _memory(setting, options.memory_rows)
 
 
-def _cpu(setting: Setting, rows: int, rounds: int) -> None:
+def _cpu(setting: Setting, rows: int, rounds: int, names: list[str]) -> None:
     config = _published(setting, rows, entities=20_000)
-    samples: dict[str, list[float]] = {name: [] for name in CONSUMERS}
+    samples: dict[str, list[float]] = {name: [] for name in names}
     for _ in range(rounds):
         for name, found in samples.items():
             found.append(_consume(setting, config, name, rows)[0] / rows * 1e6)
@@ -51,6 +53,8 @@ def _cpu(setting: Setting, rows: int, rounds: int) -> None:
     for name, found in samples.items():
         print(f"  {name:24}{median(found):7.1f}  ({min(found):.1f} to {max(found):.1f})")
     for name, baseline in _RATIOS:
+        if name not in samples or baseline not in samples:
+            continue
         ratios = [a / b for a, b in zip(samples[name], samples[baseline], strict=True)]
         print(
             f"  {name} / {baseline}: {median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
