@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from bridge.drivers.written_tables import is_own, written_tables
 
-__all__ = ["Query", "Statement", "overwritten_tables", "query_of", "without_waiting"]
+__all__ = ["PlainQuery", "Statement", "overwritten_tables", "query_of", "without_waiting"]
 
 Statement = tuple[str, Any]
 """SQL, and its parameters as the driver takes them."""
@@ -96,7 +96,7 @@ class _Select:
     takes_clause: bool
 
 
-class Query:
+class PlainQuery:
     """A statement that only reads, and takes no row locks.
 
     Attributes:
@@ -164,18 +164,18 @@ class Query:
                 yield _Source(key, table, alias or name)
 
 
-def query_of(sql: str, vendor: str) -> Query | None:
-    """Return a statement as a `Query`, if it is one."""
+def query_of(sql: str, vendor: str) -> PlainQuery | None:
+    """Return a statement as a `PlainQuery`, if it is one."""
     if not _QUERY.match(sql):
         return None
     return _query_of(sql, vendor) if len(sql) > _CACHED_CHARS else _cached_query_of(sql, vendor)
 
 
-def _query_of(sql: str, vendor: str) -> Query | None:
+def _query_of(sql: str, vendor: str) -> PlainQuery | None:
     masked = _masked(sql, vendor)
     if _LOCKS.search(masked) or any(written_tables(masked, vendor)):
         return None
-    return Query(sql, masked, vendor)
+    return PlainQuery(sql, masked, vendor)
 
 
 _cached_query_of = lru_cache(1_024)(_query_of)

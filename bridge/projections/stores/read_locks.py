@@ -14,7 +14,12 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from bridge.logs import get_logger
-from bridge.projections.stores.locking_sql import Query, Statement, overwritten_tables, query_of
+from bridge.projections.stores.locking_sql import (
+    PlainQuery,
+    Statement,
+    overwritten_tables,
+    query_of,
+)
 from bridge.projections.stores.repeats import RepeatBatchError
 
 __all__ = ["LearnedLocks", "ReadLocks", "Run"]
@@ -48,7 +53,7 @@ class LearnedLocks:
 class _Read:
     """A query that has run without some lock. `rows` is None if it cannot be compared."""
 
-    query: Query
+    query: PlainQuery
     statement: Statement
     rows: str | None = None
 
@@ -70,7 +75,7 @@ class ReadLocks:
         self._tables_read: set[str] = set()
         self._reads: list[_Read] = []
         self._running: _Read | None = None
-        self._locking: Query | None = None
+        self._locking: PlainQuery | None = None
 
     def before(self, sql: str, values: Any, run: Run) -> str:
         """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
@@ -107,7 +112,7 @@ class ReadLocks:
         self._learned.refusals[query.shape] += 1
         return True
 
-    def _is_refused(self, query: Query) -> bool:
+    def _is_refused(self, query: PlainQuery) -> bool:
         return self._learned.refusals[query.shape] >= _REFUSALS
 
     def _note_success(self) -> None:
@@ -121,7 +126,7 @@ class ReadLocks:
         hint = "if the handler writes these rows back, lock them first with SELECT … FOR UPDATE"
         _log.warning("read_not_locked", tables=sorted(query.tables), hint=hint)
 
-    def _lock(self, query: Query, statement: Statement, run: Run) -> str:
+    def _lock(self, query: PlainQuery, statement: Statement, run: Run) -> str:
         sql, values = statement
         written = sorted(query.tables & self._tables.keys())
         for table in written:

@@ -1,5 +1,6 @@
 """Apply a partition's records to the read model: in order, in batches, and with retries."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
@@ -13,7 +14,6 @@ from bridge.envelope.inbound import Event, InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.logs import get_logger
-from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.delivery import (
     BatchInterruptedError,
     Deliverer,
@@ -30,6 +30,7 @@ from bridge.projections.stores.base import (
     locks_of,
 )
 from bridge.projections.stores.control import DeadLetter
+from bridge.projections.stores.repeats import GiveWayError, RepeatBatchError
 from bridge.projections.worker.batches import (
     BatchBuilder,
     BatchItem,
@@ -117,6 +118,7 @@ class Applier:
         self._turns = TurnWaiter(projection, is_releasing)
         self.stop_waiting = self._turns.stop_waiting
         self._started_s = 0.0
+        self._clock: Callable[[], float] = now_s
         self._have_partitions_moved = False
         self._failures = FailurePolicy(projection, RETRY_PAUSE, may_block=may_block)
         self._sizer = BatchSizer(projection.batch_max_records, projection.concurrency)
@@ -265,7 +267,7 @@ class Applier:
 
         is_exact = self._projection.delivery == "exactly_once"
         deliver = self._exactly_once if is_exact else self._at_least_once
-        self._started_s = now_s()
+        self._started_s, self._clock = now_s(), asyncio.get_running_loop().time
         try:
             progress = await deliver(claim, chunk, batch)
         finally:
@@ -289,7 +291,8 @@ class Applier:
         return replace(progress, failure=replace(failure, index=index, item=item))
 
     def _must_stop(self) -> bool:
-        is_late = self._is_releasing() and now_s() > self._started_s + SLICE_S
+        """Return whether a batch must end before its next event; for any thread."""
+        is_late = self._is_releasing() and self._clock() > self._started_s + SLICE_S
         return is_late or self._have_partitions_moved
 
     async def _exactly_once(
@@ -308,6 +311,12 @@ class Applier:
         except HandlerFailedError as e:
             index = None if e.index is None else _record_index(chunk, batch, e.index)
             return _Progress(claim, 0, Failure(index, e.error, self._store.is_gone(e.error)))
+        except GiveWayError as e:
+            # The records before that call go first, so that it begins a batch and may wait.
+            is_known = 0 < e.calls < len(batch.due)
+            size = _record_index(chunk, batch, e.calls) if is_known else max(1, len(chunk) // 2)
+            self._failures.retries[claim.key].next_size = self._sizer.events = size
+            return _Progress(claim)
         except (RepeatBatchError, BatchInterruptedError):
             return _Progress(claim)
         except ConflictError as e:
