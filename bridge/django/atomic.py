@@ -54,6 +54,9 @@ def call_atomically(connection: Any, call: Callable[[Any], object]) -> None:
             block.enter_context(
                 wrapper.execute_wrapper(watch if wrapper is connection else refuse_writes)
             )
+            if wrapper is not connection:  # outside `atomic`, Django would call a function at once
+                wrapper.on_commit = connection.on_commit  # type: ignore[method-assign]
+                block.callback(vars(wrapper).pop, "on_commit", None)
         block.enter_context(reads_follow_writes())
         block.enter_context(atomic(connection.alias, savepoint=False))
         finish_here(call(connection))

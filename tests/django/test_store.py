@@ -188,6 +188,20 @@ def test_a_write_to_another_database_is_refused_until_the_commit(url, use, tmp_p
 
 
 @on_sqlite
+def test_on_commit_waits_for_the_batch_whichever_database_it_names(url, use, tmp_path):
+    use(default=database_settings(url), other=database_settings(f"sqlite:///{tmp_path}/other.db"))
+    failing, _ = then(lambda: 1 / 0, once=True)
+    done = []
+
+    def handler(event, _tx):
+        transaction.on_commit(lambda: done.append(event.sequence_nr), using="other")
+        failing(event)
+
+    project(handler, DjangoStore())
+    assert done == ALL
+
+
+@on_sqlite
 def test_a_failed_on_commit_function_is_logged_and_repeats_no_event(caplog):
     done = []
 
