@@ -185,7 +185,7 @@ class Accumulator(Generic[R]):
             result is DedupeResult.NEXT
             and row.problem is None
             and row.persistence_id not in self._parking.keys
-            and (not self._lost or row.sequence_nr > self._lost.get(row.persistence_id, 0))
+            and (not self._lost or row.sequence_nr > self._lost_head(row))
             and (row.persistence_id, row.sequence_nr) not in page.late
         ):
             steps.append(BatchStep(row, page.window, None))
@@ -232,7 +232,7 @@ class Accumulator(Generic[R]):
         if entity is not None and row.sequence_nr < entity.last and result is DedupeResult.NEXT:
             result = DedupeResult.UNKNOWN  # evicted from the dedupe window, but still parked
         ordered = result is DedupeResult.NEXT
-        lost = self._lost.get(row.persistence_id, 0)
+        lost = self._lost_head(row)
         order_expected = (
             row.sequence_nr > lost and (row.persistence_id, row.sequence_nr) not in page.late
         )
@@ -255,6 +255,10 @@ class Accumulator(Generic[R]):
             self.halt = self._unsendable(step.row.problem)
             return None
         return step
+
+    def _lost_head(self, row: EncodedRow[R]) -> int:
+        """Return the highest number that a restore has undone; else one below the row's."""
+        return self._lost.get(row.persistence_id, row.sequence_nr - 1)
 
     def _unsendable(self, problem: str) -> OperatorError:
         return OperatorError(

@@ -93,7 +93,7 @@ class RecentSequenceNumbers:
     def is_out_of_order(self, topic: int, persistence_id: bytes, sequence_nr: int) -> bool:
         """Record a sequence number, and return whether a higher one was seen before."""
         key = (topic, persistence_id)
-        head = self._highest.get(key, 0)
+        head = self._highest.get(key, sequence_nr)
         self._highest[key] = max(head, sequence_nr)
         return sequence_nr < head
 

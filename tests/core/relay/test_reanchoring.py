@@ -165,3 +165,11 @@ def test_a_parked_event_with_a_reused_sequence_number_is_released_as_late() -> N
     assert step.parking is not None
     assert step.parking.after is not None
     assert step.parking.after.order_from == 4
+
+
+def test_an_event_with_the_number_zero_is_not_late() -> None:
+    harness = Harness().start(committed(5), lost={"e": 3})
+    harness.read(page(row(6, "f", nr=0), row(7, "g", nr=0, problem="too large")))
+    _, parked = harness.publish().batch.steps
+    assert harness.sent[0] == "f/0"
+    assert parked.parking.after.order_from == 0
