@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
@@ -24,6 +24,7 @@ from bridge.envelope.records import OutboundRecord
 from tests.doubles.journals.database import StoredRow
 from tests.doubles.kafka.broker import StoredRecord
 from tests.simulation.read_model_oracle import ALL_TOPICS, ReadModelOracle, Rows
+from tests.simulation.second_lives import SecondLives
 
 __all__ = ["POISONED", "SUBSCRIBED", "ExpectedRow", "InvariantError", "Oracle", "topic_of"]
 
@@ -80,7 +81,7 @@ class Oracle:
         ordered: the journal's ordering puts causes before effects.
         counts_events: a row's sequence number is its position among all rows of the log.
         compacted: the topics in which a key's last record must be its latest event.
-        created_again: the entities whose sequence numbers repeat where a projection reads them.
+        lives: the entities whose sequence numbers repeat where a projection reads them.
 
     Attributes:
         failure: the first violated guarantee.
@@ -98,7 +99,7 @@ class Oracle:
         ordered: bool,
         counts_events: bool = False,
         compacted: tuple[str, ...] = (),
-        created_again: Container[str] = (),
+        lives: SecondLives,
     ) -> None:
         self.compacted = compacted
         self._counts_events = counts_events
@@ -112,7 +113,8 @@ class Oracle:
         self.pending: dict[int, StoredRow] = {}
         self.rows: dict[int, ExpectedRow] = {}
         self.parked = ParkedLedger()
-        self.read_model = ReadModelOracle(counts, self.require, created_again)
+        self.read_model = ReadModelOracle(counts, self.require, lives)
+        self._lives = lives
         self._places: dict[int, tuple[int, int]] = {}
         self._seen: set[tuple[str, str, int]] = set()
         self._owed: set[tuple[str, int]] = set()
@@ -238,6 +240,7 @@ class Oracle:
                 self._published_heads[record.key.decode()] = decode_head(record.value)
             elif not record.topic.startswith("shop--"):
                 self._commit_record(record)
+        self._lives.published(dict(sorted((pid, n) for (_, _, pid), n in self._heads.items())))
 
     def owe(self, record: OutboundRecord) -> None:
         """Record a committed record that is invisible because its marker is missing."""

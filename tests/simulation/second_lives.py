@@ -1,8 +1,12 @@
 """Entities that are deleted and created again, so that their sequence numbers repeat.
 
 The relays and their oracle identify a row by its entity and number. So the journal counts on, and
-the numbers of a second life are lowered where a projection reads them.
+the numbers of a second life are lowered where a projection reads them. A life ends with a Kafka
+transaction, because within one a relay would notice the lower number.
 """
+
+import math
+from collections.abc import Mapping
 
 from bridge.envelope.inbound import Event, InboundRecord
 from tests.simulation.plan import UNNUMBERED, Plan, RandomStreams
@@ -20,18 +24,26 @@ class SecondLives:
         is_on = "created_again" in plan.faults and plan.ordering not in UNNUMBERED
         entities = range(0, plan.entities if is_on else 0, 2)
         self._first_number = plan.first_number
-        self._lengths = {f"e-{index}": rng.randint(1, 5) for index in entities}
+        self._least_heads = {f"e-{index}": rng.randint(1, 4) for index in entities}
+        self._last_numbers: dict[str, int] = {}
 
     def __contains__(self, entity: str) -> bool:
-        return entity in self._lengths
+        return entity in self._least_heads
+
+    def published(self, heads: Mapping[str, int]) -> None:
+        """Take the highest numbers of the entities in a committed transaction."""
+        for entity, head in heads.items():
+            if head >= self._least_heads.get(entity, math.inf):
+                self._last_numbers.setdefault(entity, head)
 
     def renumbered(self, record: InboundRecord) -> InboundRecord:
         """Return a record with the number that its event has in its own life."""
-        length = self._lengths.get((record.key or b"").decode())
+        last = self._last_numbers.get((record.key or b"").decode())
         headers = dict(record.headers)
-        if length is None or (number := int(headers["ce_sequence"])) < self._first_number + length:
+        if last is None or (number := int(headers["ce_sequence"])) <= last:
             return record
-        headers |= {"ce_sequence": b"%d" % (number - length), _JOURNAL_NUMBER: b"%d" % number}
+        lowered = self._first_number + number - last - 1
+        headers |= {"ce_sequence": b"%d" % lowered, _JOURNAL_NUMBER: b"%d" % number}
         return record._replace(headers=list(headers.items()))
 
 

@@ -64,7 +64,7 @@ class World:
             ordered=plan.ordering not in BY_HEADS,
             counts_events=plan.ordering in UNNUMBERED,
             compacted=plan.compacted,
-            created_again=lives,
+            lives=lives,
         )
         self._broker = SimBroker(self.oracle, streams.of("markers"), self.counts)
         self._database = (CountingDatabase if plan.ordering == "counter" else SimDatabase)(

@@ -5,7 +5,8 @@ A record may be applied once two things hold for each other partition of its lan
 1. That partition is read far enough to show every record that was published earlier. A
    transaction's records are in all logs before it commits. So it is enough to have reached an end
    that was queried after the record was fetched, or the start of a later transaction.
-2. The entity's next record there does not have a lower sequence number.
+2. The entity's next record there does not come first. Transactions decide that before sequence
+   numbers do, because an entity that is created again repeats its numbers.
 
 Records that no relay's transaction has marked can need more reading than memory allows. They are
 merged by event time, with `LOOK_AHEAD_BYTES` of each other partition in view.
@@ -40,6 +41,7 @@ class WaitingRecord:
         time: sorts as the event time does.
         size: the memory that it takes, in bytes.
         begins: the transaction whose first record in this partition it is.
+        follows: a transaction that is known to have begun before it was published.
         precedes: a transaction that is known to have begun after it was published.
     """
 
@@ -49,7 +51,15 @@ class WaitingRecord:
     time: bytes
     size: int
     begins: TransactionId | None
+    follows: TransactionId = _NO_TRANSACTION
     precedes: TransactionId | None = None
+
+    def comes_before(self, other: "WaitingRecord") -> bool:
+        """Compare two records of one entity."""
+        if self.precedes is not None and self.precedes <= other.follows:
+            return True
+        is_later = other.precedes is not None and other.precedes <= self.follows
+        return not is_later and self.sequence_nr < other.sequence_nr
 
 
 class _Backlog:
@@ -57,12 +67,11 @@ class _Backlog:
 
     Attributes:
         transaction: the last one whose start was read.
-        numbers: the sequence numbers of each entity's records.
     """
 
     def __init__(self) -> None:
         self.records: deque[WaitingRecord] = deque()
-        self.numbers: dict[bytes, deque[int]] = defaultdict(deque)
+        self.by_entity: dict[bytes, deque[WaitingRecord]] = defaultdict(deque)
         self.transaction = _NO_TRANSACTION
         self.size = 0
         self._last: WaitingRecord | None = None
@@ -77,21 +86,22 @@ class _Backlog:
             record.precedes = record.begins.next
         elif self._last is not None and record.offset == self._last.offset + 1:
             record.precedes = self._last.precedes  # a transaction's marker would leave a gap
+        record.follows = self.transaction
         self._last = record
         self.records.append(record)
         self.size += record.size
         if record.entity is not None:
-            self.numbers[record.entity].append(record.sequence_nr)
+            self.by_entity[record.entity].append(record)
 
     def drop(self, below: int) -> None:
         while self.records and self.records[0].offset < below:
             record = self.records.popleft()
             self.size -= record.size
             if record.entity is not None:
-                numbers = self.numbers[record.entity]
-                numbers.popleft()
-                if not numbers:
-                    del self.numbers[record.entity]
+                of_entity = self.by_entity[record.entity]
+                of_entity.popleft()
+                if not of_entity:
+                    del self.by_entity[record.entity]
 
     def _begin(self, transaction: TransactionId) -> None:
         self.transaction = transaction
@@ -197,8 +207,8 @@ class Lane:
                 is_early = times is not None and other in times and record.time <= times[other]
                 if not (is_early or self._is_cleared(tp, record, other)):
                     return count
-                numbers = None if record.entity is None else backlog.numbers.get(record.entity)
-                if numbers and numbers[0] < record.sequence_nr:
+                rivals = None if record.entity is None else backlog.by_entity.get(record.entity)
+                if rivals and rivals[0].comes_before(record):
                     return count
             count += 1
         return count

@@ -90,6 +90,15 @@ def test_a_record_waits_until_the_other_partition_is_read_to_its_end():
     assert lane.admitted(_A, 9) == 0
 
 
+def test_a_second_life_follows_the_first_although_its_number_is_lower():
+    logs = {
+        _A: [_record(0, "anna", 1, begins=TransactionId(2, 0))],
+        _B: [_record(0, "anna", 2, begins=TransactionId(1, 7))],
+    }
+    for seed in range(5):
+        assert _merged(logs, {_A: 2, _B: 2}, Random(seed))[0] == [*logs[_B], *logs[_A]]
+
+
 def test_records_that_wait_for_each_other_do_not_stall_the_lane():
     logs = {
         _A: [_record(0, "anna", 2, time=1), _record(1, "bert", 1, time=4)],
