@@ -77,7 +77,7 @@ def is_off_loop() -> bool:
     return isinstance(getcurrent(), _Greenlet)
 
 
-class _Greenlet(greenlet):
+class _Greenlet(greenlet):  # type: ignore[misc]
     __sqlalchemy_greenlet_provider__ = True
 
     def __init__(self, function: Callable[[], object]) -> None:

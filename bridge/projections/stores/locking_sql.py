@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from bridge.drivers.written_tables import is_own, written_tables
 
-__all__ = ["PlainQuery", "Statement", "overwritten_tables", "query_of", "without_waiting"]
+__all__ = ["ReadQuery", "Statement", "overwritten_tables", "query_of", "without_waiting"]
 
 Statement = tuple[str, Any]
 """SQL, and its parameters as the driver takes them."""
@@ -55,7 +55,10 @@ _AGGREGATES: Final = "count|max|min|sum|avg|bool_and|bool_or|group_concat|\\w+_a
 _AGGREGATE: Final = _pattern(rf"\b(?:{_AGGREGATES})\s*\(")
 _COUNT: Final = _pattern(r"\s*count\s*\([^()]*\)[\s\w]*")
 _MERGES_ROWS: Final = _pattern(r"\b(?:DISTINCT|OVER|GROUP\s+BY|HAVING)\b")
-_OUTER_JOIN: Final = _pattern(r"\b(?:LEFT|RIGHT|FULL)\s+(?:OUTER\s+)?JOIN\b")
+_SUBQUERY: Final = _pattern(r"\s*SELECT\b")
+_LEFT: Final = _pattern(r"\bLEFT\s+(?:OUTER\s+)?\Z")
+_RIGHT_JOIN: Final = _pattern(r"\b(?:RIGHT|FULL)\s+(?:OUTER\s+)?JOIN\b")
+_BY_RESULT: Final = _pattern(r"(?:\bBY|,)\s*[\w$]++(?![.(])")
 _UNKNOWN_CALL: Final = _pattern(
     rf"""\b(?!(?:{_AGGREGATES}|coalesce|cast|lower|upper|varchar|select|from|join|on|using|where
     |and|or|not|in|any|exists|as|over)\b)\w+\s*\("""
@@ -76,9 +79,12 @@ _CACHED_CHARS: Final = 20_000
 
 @dataclass(frozen=True, slots=True)
 class _Source:
+    """A table of a SELECT. `takes_clause` says whether PostgreSQL lets that SELECT lock it."""
+
     name: str
     table: str
     alias: str
+    takes_clause: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,18 +92,17 @@ class _Select:
     """One SELECT of a query whose rows are worth locking.
 
     Attributes:
-        rows: the span of its FROM and WHERE clauses.
-        takes_clause: PostgreSQL allows a locking clause at `end`.
+        rows: the span of the clauses that choose them, from FROM on.
+        end: the place for a locking clause.
     """
 
     sources: tuple[_Source, ...]
     rows: tuple[int, int]
     end: int
-    takes_clause: bool
 
 
-class PlainQuery:
-    """A statement that only reads, and takes no row locks.
+class ReadQuery:
+    """A statement that only reads.
 
     Attributes:
         tables: the names that it reads from, in lower case and without their schema.
@@ -109,9 +114,14 @@ class PlainQuery:
         self._sql, self._vendor = sql, vendor
         self._selects: list[_Select] = []
         self.tables: set[str] = set()
-        for start, level in _levels(masked):
+        levels = list(_levels(masked))
+        outer = _SELECT.search(levels[-1][1])
+        for start, level in levels:
+            in_columns = outer is not None and start in range(*outer.span("columns"))
             for select in _SELECT.finditer(level):
-                self._add(masked, start, select)
+                self._add(masked, start, select, in_columns=in_columns)
+        if _LOCKS.search(masked):  # its author has chosen the rows to lock
+            self._selects.clear()
         self.is_repeatable = _UNKNOWN_CALL.search(masked) is None
         self.shape = (frozenset(self.tables), re.sub(r"[\d\s?,]+", "", masked))
 
@@ -124,7 +134,7 @@ class PlainQuery:
                 continue
             if self._vendor == "mysql":
                 sql = f"{sql[: select.end]}\nFOR UPDATE {sql[select.end :]}"
-            elif select.takes_clause:
+            elif all(source.takes_clause for source in sources):
                 aliases = ", ".join(source.alias for source in sources)
                 sql = f"{sql[: select.end]}\nFOR NO KEY UPDATE OF {aliases} {sql[select.end :]}"
             else:
@@ -136,46 +146,55 @@ class PlainQuery:
                     before.append((f"{lock} FOR NO KEY UPDATE", own_values))
         return before, sql
 
-    def _add(self, masked: str, start: int, select: re.Match[str]) -> None:
-        sources = tuple(self._sources(start + select.start("sources"), select["sources"]))
-        self.tables.update(source.name for source in sources)
+    def _add(self, masked: str, start: int, select: re.Match[str], *, in_columns: bool) -> None:
         columns = masked[start + select.start("columns") : start + select.end("columns")]
-        is_aggregate = _AGGREGATE.search(columns) is not None
-        # These return no value of a row, or would lock a whole table for one.
-        is_test = _TESTED.search(masked, 0, start) or _COUNT.fullmatch(columns)
-        if is_test or (is_aggregate and not select["where"]):
-            return
-        takes_clause = not (
-            is_aggregate
-            or _MERGES_ROWS.search(select[0])
-            or _OUTER_JOIN.search(select["sources"])
-            or _SETS.search(select.string)
+        is_aggregate = _AGGREGATE.search(_own_columns(columns)) is not None
+        merges_rows = bool(
+            is_aggregate or _MERGES_ROWS.search(select[0]) or _SETS.search(select.string)
         )
-        rows = (start + select.start("rows"), start + select.end("rows"))
-        self._selects.append(_Select(sources, rows, start + select.end(), takes_clause))
+        at = start + select.start("sources")
+        sources = tuple(self._sources(at, select["sources"], merges_rows=merges_rows))
+        self.tables.update(source.name for source in sources)
+        if _TESTED.search(masked, 0, start) or _COUNT.fullmatch(columns):
+            return  # it returns no value of a row
+        if is_aggregate and (in_columns or not select["where"]):
+            return  # its rows depend on those of the outer query, or are the whole table
+        # A name or a number in ORDER BY may mean a column of the result, which a lock lacks.
+        keeps_limit = not merges_rows and not _BY_RESULT.search(select["rest"] or "")
+        rows = (start + select.start("rows"), start + select.end(0 if keeps_limit else "rows"))
+        self._selects.append(_Select(sources, rows, start + select.end()))
 
-    def _sources(self, start: int, clause: str) -> Iterator[_Source]:
+    def _sources(self, start: int, clause: str, *, merges_rows: bool) -> Iterator[_Source]:
         written = self._sql[start:]
         for found in _SOURCE.finditer(clause):
             name, table, alias = (
-                written[slice(*found.span(g))] for g in ("name", "table", "alias")
+                written[slice(*found.span(group))] for group in ("name", "table", "alias")
             )
+            may_be_null = _RIGHT_JOIN.search(clause) or _LEFT.search(clause, 0, found.start())
             if not is_own(key := name.strip('"`').lower()):
-                yield _Source(key, table, alias or name)
+                yield _Source(key, table, alias or name, not (merges_rows or may_be_null))
 
 
-def query_of(sql: str, vendor: str) -> PlainQuery | None:
-    """Return a statement as a `PlainQuery`, if it is one."""
+def _own_columns(columns: str) -> str:
+    """Return a list of columns without its subqueries."""
+    for start, level in _levels(columns):
+        if _SUBQUERY.match(level):
+            columns = columns[:start] + " " * len(level) + columns[start + len(level) :]
+    return columns
+
+
+def query_of(sql: str, vendor: str) -> ReadQuery | None:
+    """Return a statement as a `ReadQuery`, if it is one."""
     if not _QUERY.match(sql):
         return None
     return _query_of(sql, vendor) if len(sql) > _CACHED_CHARS else _cached_query_of(sql, vendor)
 
 
-def _query_of(sql: str, vendor: str) -> PlainQuery | None:
+def _query_of(sql: str, vendor: str) -> ReadQuery | None:
     masked = _masked(sql, vendor)
-    if _LOCKS.search(masked) or any(written_tables(masked, vendor)):
+    if any(written_tables(masked, vendor)):
         return None
-    return PlainQuery(sql, masked, vendor)
+    return ReadQuery(sql, masked, vendor)
 
 
 _cached_query_of = lru_cache(1_024)(_query_of)

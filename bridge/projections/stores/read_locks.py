@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from bridge.logs import get_logger
 from bridge.projections.stores.locking_sql import (
-    PlainQuery,
+    ReadQuery,
     Statement,
     overwritten_tables,
     query_of,
@@ -53,7 +53,7 @@ class LearnedLocks:
 class _Read:
     """A query that has run without some lock. `rows` is None if it cannot be compared."""
 
-    query: PlainQuery
+    query: ReadQuery
     statement: Statement
     rows: str | None = None
 
@@ -75,7 +75,7 @@ class ReadLocks:
         self._tables_read: set[str] = set()
         self._reads: list[_Read] = []
         self._running: _Read | None = None
-        self._locking: PlainQuery | None = None
+        self._locking: ReadQuery | None = None
 
     def before(self, sql: str, values: Any, run: Run) -> str:
         """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
@@ -112,7 +112,7 @@ class ReadLocks:
         self._learned.refusals[query.shape] += 1
         return True
 
-    def _is_refused(self, query: PlainQuery) -> bool:
+    def _is_refused(self, query: ReadQuery) -> bool:
         return self._learned.refusals[query.shape] >= _REFUSALS
 
     def _note_success(self) -> None:
@@ -126,7 +126,7 @@ class ReadLocks:
         hint = "if the handler writes these rows back, lock them first with SELECT … FOR UPDATE"
         _log.warning("read_not_locked", tables=sorted(query.tables), hint=hint)
 
-    def _lock(self, query: PlainQuery, statement: Statement, run: Run) -> str:
+    def _lock(self, query: ReadQuery, statement: Statement, run: Run) -> str:
         sql, values = statement
         written = sorted(query.tables & self._tables.keys())
         for table in written:
