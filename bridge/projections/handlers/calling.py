@@ -49,7 +49,9 @@ class HandlerCaller:
     def runs_off_loop(self) -> bool:
         """Whether `in_transaction` may run inside `off_loop`."""
         is_plain = self._wraps_plain or not self._wraps_async
-        return is_plain and self._host is None and not self._needs_loop
+        # What a handler returns is awaited in the context of its call, such as its span.
+        uses_loop = self._needs_loop or self._returned_awaitable
+        return is_plain and self._host is None and not uses_loop
 
     async def without_transaction(self, *arguments: object) -> None:
         """Apply an event for ``at_least_once``, or call a hook."""
