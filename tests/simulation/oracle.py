@@ -55,7 +55,7 @@ class ExpectedRow:
         number: unique; it is the row's payload.
         topics: where it must appear, once each.
         causes: numbers of rows that its writer had seen committed before it wrote this one.
-        timeline: the database's, when the row was written.
+        timeline: the database's, when the row was committed; a prepared one outlasts a failover.
         lost: a failover took it back, although it was durable.
         deleted: the application has deleted it.
     """
@@ -157,8 +157,7 @@ class Oracle:
     ) -> ExpectedRow:
         """Record an inserted row, which is not visible yet."""
         topics = frozenset(topic_of(tag) for tag in tags)
-        timeline = len(self._log_ends) + 1
-        row = ExpectedRow(len(self.rows), key, topics, tuple(causes), self.restored, timeline)
+        row = ExpectedRow(len(self.rows), key, topics, tuple(causes), self.restored)
         self.rows[row.number] = row
         return row
 
@@ -172,6 +171,7 @@ class Oracle:
                 self.rows[number].key = (row.row.persistence_id, sum(self._logged))
             if number not in self.pending:
                 self._places[number] = (place, in_transaction)
+                self.rows[number].timeline = len(self._log_ends) + 1
             if self.rows[number].topics - self.rows[number].published:
                 self.pending.setdefault(number, row)
 
