@@ -129,7 +129,9 @@ def main(config, url=None):
     logging.getLogger("bridge").setLevel(logging.INFO)
     for name, style in STYLES.items():
         function = partial(handler, style)
-        _projections[name] = Projection(name, ["orders"], function, new_store(), attempts=1)
+        _projections[name] = Projection(
+            name, ["orders"], function, new_store(), attempts=1, on_error="stop"
+        )
     asyncio.run(_run(load_config(Path(config), os.environ)))
 
 

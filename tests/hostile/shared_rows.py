@@ -67,4 +67,6 @@ def expected(written: Iterable[Event]) -> dict[int, tuple[int, int]]:
 
 
 if DATABASE in os.environ:
-    totals = Projection("totals", [ALL_EVENTS], _add, SqlStore(os.environ[DATABASE]), attempts=1)
+    totals = Projection(
+        "totals", [ALL_EVENTS], _add, SqlStore(os.environ[DATABASE]), attempts=1, on_error="stop"
+    )
