@@ -131,6 +131,23 @@ def test_autogenerate_needs_no_filter_for_an_outbox_on_postgresql(installed):
 
 
 @pytest.mark.servers
+@pytest.mark.parametrize("role", ["may create a schema", "may not"])
+def test_autogenerate_needs_no_filter_for_a_new_store_on_postgresql(database_url, role):
+    url = make_url(database_url)
+    run_sql(database_url, f"ALTER DATABASE {url.database} RESET search_path")
+    if role == "may not":
+        url = url.set(username=f"{url.database}_worker", password="secret")
+        run_sql(database_url, f"CREATE USER {url.username} PASSWORD 'secret'")
+        run_sql(database_url, f"GRANT CREATE ON SCHEMA public TO {url.username}")
+    for opened_by in (url, database_url):  # the tables stay where they are
+        asyncio.run(_create_store_tables(opened_by))
+    placed = "SELECT schemaname FROM pg_tables WHERE tablename = 'bridge_projection_offsets'"
+    schema = "public" if role == "may not" else "bridge_public_projections"
+    assert run_sql(database_url, placed) == [(schema,)]
+    assert bool(_changes(sync_engine(database_url), MetaData())) == (role == "may not")
+
+
+@pytest.mark.servers
 def test_a_diff_tool_that_drops_triggers_fails_no_write_and_keeps_the_outbox(installed, postgres):
     """`results dbdiff` is the successor of migra."""
     shop, models = installed

@@ -2,8 +2,8 @@
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack, ExitStack, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -56,7 +56,7 @@ def status(state: CliState, target: str, *, as_json: bool) -> None:
 
 
 @projection.command()
-@target_argument
+@click.argument("targets", metavar="MODULE:NAME...", nargs=-1, required=True)
 @_yes_option
 @click.option("--wait", is_flag=True, help="Show progress until the workers have caught up.")
 @click.option(
@@ -64,24 +64,42 @@ def status(state: CliState, target: str, *, as_json: bool) -> None:
     is_flag=True,
     help="Apply the published events from the journal, in this process, instead of the topics.",
 )
+@click.option(
+    "--keep-rows", is_flag=True, help="Apply the events again to rows that on_reset leaves."
+)
 @pass_state
-def reset(state: CliState, target: str, *, yes: bool, wait: bool, from_journal: bool) -> None:
+def reset(
+    state: CliState,
+    targets: Sequence[str],
+    *,
+    yes: bool,
+    wait: bool,
+    from_journal: bool,
+    keep_rows: bool,
+) -> None:
     """Rebuild a read model from the start.
 
     Clears the offsets, the dedupe state and the dead letters, and calls the projection's on_reset
-    in the same transaction. Running workers start again by themselves.
+    in the same transaction. Running workers start again by themselves. Projections that share a
+    table are reset together.
     """
     from bridge.ops.projection.catch_up import CatchUp
+    from bridge.ops.projection.resets import reset_together
     from bridge.ops.projection.topics import SubscribedTopics
+    from bridge.projections.repairs import Restart
 
     config = state.config
 
-    async def from_topics(loaded: "Projection", repairs: "Repairs") -> None:
-        topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
-        starts = await asyncio.to_thread(topics.starts)
-        where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
-        _confirm_reset(loaded, f"{len(starts)} partitions start again{where}", yes=yes)
-        await repairs.reset(topics.by_tag, starts)
+    async def from_topics(projections: Sequence["Projection"]) -> None:
+        restarts = []
+        for loaded in projections:
+            topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
+            starts = await asyncio.to_thread(topics.starts)
+            where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
+            click.echo(f"projection {loaded.name}: {len(starts)} partitions start again{where}")
+            restarts.append(Restart(loaded, topics.by_tag, starts))
+        confirm(yes=yes)
+        await reset_together(restarts, config, keep_rows=keep_rows)
         click.echo("reset: its workers rebuild the read model")
 
     async def catch_up(loaded: "Projection") -> None:
@@ -90,40 +108,86 @@ def reset(state: CliState, target: str, *, yes: bool, wait: bool, from_journal: 
         click.echo("caught up")
 
     if from_journal:
-        _rebuild(target, config, yes=yes)
+        _rebuild(targets, config, yes=yes, keep_rows=keep_rows)
     else:
-        repair(target, from_topics)
-    if wait:
+        _with_stores(targets, from_topics)
+    for target in targets if wait else ():
         _with_store(target, catch_up)
 
 
-def _rebuild(target: str, config: "Config", *, yes: bool) -> None:
+def _rebuild(targets: Sequence[str], config: "Config", *, yes: bool, keep_rows: bool) -> None:
     from bridge.ops.projection.rebuild import Rebuild, read_journals
+    from bridge.ops.projection.resets import reset_together
     from bridge.ops.projection.topics import SubscribedTopics
 
     if not yes:
         require_terminal()
     # The store is checked before the long read, which runs outside an event loop for Ctrl-C.
-    checked = repair(target, lambda loaded, _: asyncio.sleep(0, loaded))
-    cut = SubscribedTopics(checked, config)
-    with StepProgress() as line, read_journals(checked, config, cut, line.step) as spools:
+    checked = _with_stores(targets, lambda projections: asyncio.sleep(0, projections))
+    with StepProgress() as line, ExitStack() as stack:
+        rebuilds = []
+        for loaded in checked:
+            cut = SubscribedTopics(loaded, config)
+            spools = stack.enter_context(read_journals(loaded, config, cut, line.step))
+            rebuilds.append(Rebuild(loaded, config, cut, spools))
+            line.clear()
+            events = sum(spool.count for spool in spools.values())
+            click.echo(f"projection {loaded.name}: {events} events are applied from the journal")
 
-        async def apply(loaded: "Projection", repairs: "Repairs") -> int:
-            await Rebuild(loaded, config, repairs, cut).run(spools, line.step)
-            return sum(entity.events for entity in await repairs.control.waiting(loaded.name))
+        async def apply(projections: Sequence["Projection"]) -> int:
+            await reset_together([one.restart for one in rebuilds], config, keep_rows=keep_rows)
+            for one in rebuilds:
+                await one.run(line.step)
+            waiting = [await one.store.control.waiting(one.name) for one in projections]
+            return sum(entity.events for entities in waiting for entity in entities)
 
-        line.clear()
-        events = sum(spool.count for spool in spools.values())
-        _confirm_reset(checked, f"{events} events are applied from the journal", yes=yes)
-        letters = repair(target, apply)
+        confirm(yes=yes)
+        letters = _with_stores(targets, apply)
     click.echo(f"rebuilt, with {letters} dead letters: its workers go on from the topics")
 
 
-def _confirm_reset(loaded: "Projection", plan: str, *, yes: bool) -> None:
-    click.echo(f"projection {loaded.name}: {plan}")
-    if loaded.on_reset is None:
-        click.echo("  it has no on_reset: every event is applied to the rows as they are now")
-    confirm(yes=yes)
+@projection.command()
+@target_argument
+@_yes_option
+def accept(target: str, *, yes: bool) -> None:
+    """Let a projection go on with its tables as they are.
+
+    Use it if the projection has stopped at a change that was intended, such as a table that the
+    application empties. Rows that are missing stay missing.
+    """
+    from bridge.ops.projection.resets import accept_tables
+
+    async def run(loaded: "Projection") -> None:
+        click.echo(f"projection {loaded.name}: its tables are taken to match its offsets")
+        confirm(yes=yes)
+        await accept_tables(loaded)
+        click.echo("accepted: start the projection")
+
+    _with_store(target, run)
+
+
+@projection.command()
+@target_argument
+@click.argument("old", metavar="OLD")
+@_yes_option
+def retire(target: str, old: str, *, yes: bool) -> None:
+    """Delete the offsets and dead letters of the projection named OLD.
+
+    MODULE:NAME is its successor, or any other projection with the same store. Workers of OLD stop,
+    and refuse to start again. Its read model's tables are left for you to drop.
+    """
+    from bridge.ops.projection.resets import require_retirable
+
+    async def run(loaded: "Projection") -> None:
+        lineage = await require_retirable(loaded, old)
+        known = await lineage.is_known(old)
+        plan = "its offsets and dead letters are deleted" if known else "it has never run here"
+        click.echo(f"projection {old}: {plan}")
+        confirm(yes=yes)
+        await lineage.retire(old)
+        click.echo("retired: remove it from your deployment, and drop its tables")
+
+    _with_store(target, run)
 
 
 @projection.command()
@@ -176,17 +240,26 @@ def repair(target: str, work: "Callable[[Projection, Repairs], Awaitable[T]]") -
 
 
 def _with_store(target: str, work: "Callable[[Projection], Awaitable[T]]") -> T:
+    return _with_stores([target], lambda projections: work(projections[0]))
+
+
+def _with_stores(
+    targets: Sequence[str], work: "Callable[[Sequence[Projection]], Awaitable[T]]"
+) -> T:
     from bridge.projections.handlers.hosting import HandlerHost
     from bridge.projections.loader import load_projection
     from bridge.projections.stores.base import opened
 
-    loaded = load_projection(target)
+    projections = [load_projection(target) for target in dict.fromkeys(targets)]
 
     async def run() -> T:
         # Django's `on_commit` functions have to finish when the store closes.
-        with cancelled_by_sigterm() if isinstance(loaded.store, HandlerHost) else nullcontext():
-            async with opened(loaded.store):
-                return await work(loaded)
+        is_hosted = isinstance(projections[0].store, HandlerHost)
+        with cancelled_by_sigterm() if is_hosted else nullcontext():
+            async with AsyncExitStack() as stack:
+                for loaded in projections:
+                    await stack.enter_async_context(opened(loaded.store))
+                return await work(projections)
 
     return asyncio.run(run())
 

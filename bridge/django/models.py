@@ -207,7 +207,6 @@ class ProjectionTable(models.Model):
 class ProjectionTags(models.Model):
     projection = NameField(primary_key=True)
     topics = models.TextField(null=True)
-    handler = models.TextField(null=True)
     replaces = models.TextField(null=True)
     lost_offsets = models.BigIntegerField(null=True)
     retired = models.BooleanField(null=True)

@@ -125,7 +125,7 @@ def _check_projection(
                 problems.append(f"the rows of {table} are not from the load of the offsets")
             if found >= expected:
                 row = models.ProjectionTable.objects.using(alias).filter(pk=(name, table))
-                row.update(expected_rows=None)
+                row.update(expected_rows=None, storage_id=None, has_rows=found > 0)
     if problems:
         yield (
             f"projection {name} may lose events or apply them twice: {'; '.join(problems)}. Unless "

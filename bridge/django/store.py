@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Mapping
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any, Final, cast
 
@@ -17,13 +17,11 @@ from django.db import (
 )
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.django.atomic import call_atomically
 from bridge.django.connection_thread import ConnectionThread
 from bridge.django.engine import django_engine, thread_of
 from bridge.django.routing import reads_follow_writes
 from bridge.django.unpooled import SpareConnections, pooled_aliases, return_to_pools
-from bridge.django.written_tables import BatchWrites, TableTracker, TrackingControl
 from bridge.errors import UnavailableError
 from bridge.logs import get_logger
 from bridge.projections.handlers.hosting import thread_scope
@@ -39,7 +37,6 @@ __all__ = ["DjangoStore"]
 _log = get_logger("bridge.projection")
 
 _ON_COMMIT: Final = "bridge_on_commit"
-_WRITES: Final = "bridge_writes"
 _NOT_CONNECTED: Final = ("mysql 0", "mysql 1040", "mysql 2002", "mysql 2003")
 _PSYCOPG_NOT_CONNECTED: Final = re.compile("connect|consuming input|flushing|resolve host")
 """psycopg's own errors have no SQLSTATE."""
@@ -71,15 +68,13 @@ class DjangoStore(SqlStore):
         self.using = using
         engine = django_engine(using)
         super().__init__(engine, max_idle_s=max_idle_s, isolation_level=isolation_level)
-        self._connected = database = _DjangoDatabase(
+        self._connected = _DjangoDatabase(
             engine, self._tables, max_idle_s, isolation_level, owns_engine=True
         )
-        self._tracker = database.tracker
 
-    async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        """Also raise OperatorError if the offsets were loaded without their read model."""
-        async with self._tracker.starting(key.projection):
-            return await super().claim(key, topic_id, initial)
+    @property
+    def location(self) -> Hashable:
+        return self.using
 
     async def call_in_transaction(self, tx: AsyncConnection, call: Callable[[Any], object]) -> None:
         thread = await thread_of(tx)
@@ -131,16 +126,10 @@ class DjangoStore(SqlStore):
     def is_transient(self, error: BaseException) -> bool:
         return super().is_transient(error) or any(map(_is_disconnected, causes(error)))
 
-    async def _connect(self) -> None:
-        await super()._connect()
-        if isinstance(self._connected, _DjangoDatabase):
-            self._control = TrackingControl(self._connected, self._tracker)
-
 
 class _DjangoDatabase(ReadModelDatabase):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.tracker = TableTracker(self)
         self._backlog = OnCommitBacklog()
         self._spare = SpareConnections()
 
@@ -154,20 +143,13 @@ class _DjangoDatabase(ReadModelDatabase):
     async def guarded(
         self, doing: str, offsets: Mapping[str, object], **options: Any
     ) -> AsyncIterator[AsyncConnection]:
-        """Record the tables that handlers write to, and run their `on_commit` functions afterwards.
-
-        These functions run outside any transaction.
-        """
-        is_reset = "topic" not in offsets  # `on_reset` applies no event
-        writes = None if is_reset else await self.tracker.new_batch(str(offsets["projection"]))
+        """Run the handlers' `on_commit` functions afterwards, outside any transaction."""
         hooks: list[Callable[[], object]] = []
         backlog, unconfirmed = worker_backlog.get(self._backlog), 0
         try:
             async with super().guarded(doing, offsets, **options) as tx:
-                tx.info[_ON_COMMIT], tx.info[_WRITES] = hooks, writes
+                tx.info[_ON_COMMIT] = hooks
                 yield tx
-                if writes is not None:
-                    await self.tracker.record(tx, writes)
                 unconfirmed = len(hooks)
         except asyncio.CancelledError:
             backlog.lose(unconfirmed)
@@ -178,8 +160,6 @@ class _DjangoDatabase(ReadModelDatabase):
             raise
         if hooks:
             await backlog.run(hooks, self.like_a_request, self.max_idle_s or None)
-        if writes is not None:
-            await self.tracker.committed(writes)
 
     @contextmanager
     def like_a_request(self) -> Iterator[None]:
@@ -197,13 +177,10 @@ def _call_guarded(
 ) -> list[Callable[[], object]]:
     """Call a handler, and show its statements to the watch. Return its `on_commit` functions."""
     statements, wrapper = watch_of(tx), thread.wrapper
-    writes: BatchWrites | None = tx.info[_WRITES]
 
     def watch(execute: Callable[..., object], sql: Any, values: Any, many: bool, at: Any) -> object:
         if thread.is_abandoned:
             raise InterfaceError("the handler was cancelled, and its transaction is rolled back")
-        if writes is not None:
-            writes.note(wrapper, sql)
         sql = statements.before(sql, values, run, many=many)
         try:
             result = execute(sql, values, many, at)

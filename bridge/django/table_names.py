@@ -14,7 +14,7 @@ from django.db.transaction import atomic
 __all__ = ["FROM_START", "count_rows", "quoted", "savepoint", "table_of"]
 
 FROM_START: Final = ""
-"""Stands in place of a table: the projection's tables have been recorded since its first event."""
+"""Stands in place of a table, in a dump's list of contents and in the records of format 6."""
 
 
 def table_of(model: Any) -> str:

@@ -80,7 +80,8 @@ class Event:
         source: the journal's `source`, which other consumers see in ``ce_source``.
         late: the event is out of order within its entity.
         topic, partition, offset: the location of its record.
-        replayed: the projection had applied it before a reset, so its side effects have happened.
+        replayed: the projection had applied it before a reset, or its predecessor or successor
+            has, so its side effects have happened.
         deleted: the event is a tombstone, which deletes the entity. The payload is empty, or
             ``null`` for the writer's `Event.tombstone` in a topic that is not compacted.
     """

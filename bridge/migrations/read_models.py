@@ -30,7 +30,7 @@ _ADDED_SINCE_FORMAT_6: Final = {
     "bridge_projection_late": ("digests",),
     "bridge_projection_offsets": (),
     "bridge_projection_skipped": (),
-    "bridge_projection_tags": ("handler", "replaces", "lost_offsets", "retired"),
+    "bridge_projection_tags": ("replaces", "lost_offsets", "retired"),
 }
 """The tables that every store of format 6 has, with the columns that they have gained."""
 

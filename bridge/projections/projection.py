@@ -27,6 +27,7 @@ class _Options(TypedDict, total=False):
     timeout_s: float | None
     concurrency: int
     parallel: bool
+    replaces: str | None
 
 
 @dataclass(frozen=True)
@@ -66,6 +67,8 @@ class Projection(ProjectionSpec):
             entity.
         parallel: lets the ``exactly_once`` batches of different workers run at the same time. Each
             row of the read model should then belong to one entity.
+        replaces: the name of its predecessor in the same store. `Event.replayed` is true for the
+            events that the predecessor has applied, and it stays behind that one's workers.
     """
 
     if TYPE_CHECKING:

@@ -1,8 +1,8 @@
 """An operator's changes to a projection's state. Each is safe beside running workers."""
 
 from collections import Counter
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from typing import Literal, NamedTuple
 
 from bridge.clock import wall_clock_ms
@@ -14,7 +14,6 @@ from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import (
-    BatchLocks,
     ClaimLostError,
     ConflictError,
     is_conflict,
@@ -29,13 +28,22 @@ from bridge.projections.stores.control import (
     SkippedEvent,
     TagTopics,
 )
+from bridge.projections.stores.sql_control import SqlControl
 from bridge.projections.worker.ports import PartitionId
 
-__all__ = ["Repairs"]
+__all__ = ["Repairs", "Restart"]
 
 _log = get_logger("bridge.projection")
 
 _MAX_CONFLICTS = 50
+
+
+class Restart(NamedTuple):
+    """Where a projection starts again."""
+
+    projection: ProjectionSpec
+    topics: TagTopics
+    starts: Mapping[PartitionId, PartitionStart]
 
 
 class RetryResult(NamedTuple):
@@ -62,23 +70,39 @@ class Repairs:
         self._deliverer = Deliverer(projection)
         self.control = projection.store.control
 
-    async def reset(self, topics: TagTopics, starts: Mapping[PartitionId, PartitionStart]) -> None:
+    async def reset(
+        self,
+        topics: TagTopics,
+        starts: Mapping[PartitionId, PartitionStart],
+        others: Sequence[Restart] = (),
+        *,
+        keep_rows: bool = False,
+    ) -> None:
         """Make the projection start again, and call `on_reset` in the same transaction.
 
+        Args:
+            others: projections in the same `SqlStore` tables, which are reset in that transaction.
+            keep_rows: events may be applied again to the rows that remain.
+
         Raises:
-            OperatorError: `on_reset` failed.
+            OperatorError: `on_reset` failed, or the reset would leave a wrong read model.
         """
-        on_reset = self._projection.on_reset
-        is_outside = self._projection.delivery == "at_least_once"
-        locks = locks_of(self._store) if is_outside else BatchLocks()
-        resetter = on_reset and Deliverer(self._projection, on_reset)
+        restarts = [Restart(self._projection, topics, starts), *others]
+        restarts.sort(key=lambda restart: restart.projection.name)  # the order of their locks
+        projections = [restart.projection for restart in restarts]
+        resetters = [Deliverer(one, one.on_reset) for one in projections if one.on_reset]
         for _ in range(_MAX_CONFLICTS):
             try:
-                async with (
-                    locks.no_delivery(self._name),
-                    self.control.reset(self._name, topics, starts) as tx,
-                ):
-                    if resetter:
+                async with AsyncExitStack() as stack:
+                    for one in projections:
+                        if one.delivery == "at_least_once":
+                            await stack.enter_async_context(
+                                locks_of(self._store).no_delivery(one.name)
+                            )
+                    tx = await stack.enter_async_context(
+                        self._resetting(restarts, keep_rows=keep_rows)
+                    )
+                    for resetter in resetters:
                         await resetter.call_with_transaction(tx)
             except (RepeatBatchError, ConflictError):
                 continue
@@ -159,6 +183,21 @@ class Repairs:
         except ClaimLostError:
             return False
         return True
+
+    def _resetting(
+        self, restarts: Sequence[Restart], *, keep_rows: bool
+    ) -> AbstractAsyncContextManager[object]:
+        if not isinstance(self.control, SqlControl):
+            [(_, topics, starts)] = restarts
+            return self.control.reset(self._name, topics, starts)
+        # Any other handler has to bear repetitions anyway, or gets no event again.
+        must_clear = {
+            one.name: one.on_reset is not None
+            for one, _, _ in restarts
+            if one.delivery == "exactly_once" and one.start != "now" and not keep_rows
+        }
+        plans = {one.name: (topics, starts) for one, topics, starts in restarts}
+        return self.control.reset_together(plans, must_clear)
 
     def _users_error(self, error: Exception) -> BaseException:
         """Return the error of the user's function; raise `UnavailableError` if it is transient."""

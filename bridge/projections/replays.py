@@ -13,7 +13,15 @@ from bridge.core.projection.offsets import DEDUPE_WINDOW_OFFSETS, IncomingEvent,
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
 from bridge.projections.stores.control import PartitionStart, StoreControl
 
-__all__ = ["REPLAY_PREFIX", "Replays", "ResetPlan", "plan_reset", "read_replays", "without_replays"]
+__all__ = [
+    "REPLAY_PREFIX",
+    "Replays",
+    "ResetPlan",
+    "plan_reset",
+    "read_replays",
+    "replays_of_other",
+    "without_replays",
+]
 
 _Partition = tuple[str, int]
 _Offsets = Mapping[_Partition, StoredOffset]
@@ -71,14 +79,27 @@ def without_replays(rows: _Offsets) -> _Offsets:
 
 async def read_replays(control: StoreControl, projection: str) -> Replays | None:
     """Return the rule of a projection; None if no reset has undone anything."""
-    stored = await control.offset_rows(projection)
+    replays = _replays_of(await control.offset_rows(projection))
+    return replays if replays.reached or replays.by_entity else None
+
+
+def replays_of_other(other: _Offsets, own: _Offsets) -> Replays:
+    """Return the rule for what another projection has applied, as if this one were its reset."""
+    starts = {tp: PartitionStart(offset.topic_id, 0) for tp, offset in own.items()}
+    rows = plan_reset(other, starts).rows
+    return _replays_of(
+        {**own, **{tp: StoredOffset(0, n, id_, None) for tp, (id_, n) in rows.items()}}
+    )
+
+
+def _replays_of(stored: _Offsets) -> Replays:
     reached, by_entity = _reached(stored), (BY_ENTITY, 0) in stored
     below = {
         tp: offset
         for tp, (topic_id, offset) in reached.items()
         if tp in stored and unmarked(stored[tp].topic_id) == topic_id
     }
-    return Replays(reached, below, by_entity) if reached or by_entity else None
+    return Replays(reached, below, by_entity)
 
 
 def plan_reset(stored: _Offsets, starts: Mapping[_Partition, PartitionStart]) -> ResetPlan:

@@ -16,11 +16,11 @@ from bridge.projections.handlers.time_limit import NOT_GIVEN
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.stores.memory import MemoryStore
 
-__all__ = ["ProjectionSpec", "Start"]
+__all__ = ["NAME", "ProjectionSpec", "Start"]
 
 Start: TypeAlias = Literal["beginning", "earliest-available", "now"]
 
-_NAME: Final = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
+NAME: Final = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 _DELIVERIES: Final = ("exactly_once", "at_least_once")
 _NO_STORE: Final[Any] = None
 """`store` is required, but follows `handler`, which is not."""
@@ -46,12 +46,19 @@ class ProjectionSpec:
     timeout_s: float | None = NOT_GIVEN
     concurrency: int = 1
     parallel: bool = False
+    replaces: str | None = None
 
     def __post_init__(self) -> None:
         """Validate the fields. Raises ConfigError."""
         where = f"projection {self.name!r}"
-        if not _NAME.fullmatch(self.name):
+        if not NAME.fullmatch(self.name):
             raise ConfigError(f"{where}: not a legal name", "use a-z, 0-9 and single dashes")
+        if (old := self.replaces) is not None and (
+            not isinstance(old, str) or not NAME.fullmatch(old) or old == self.name
+        ):
+            raise ConfigError(
+                f"{where}: replaces names no other projection", 'give replaces="old-name"'
+            )
         if isinstance(self.tags, str) or not self.tags:
             raise ConfigError(f"{where}: no list of tags", 'give tags=["…"]')
         if self.delivery not in _DELIVERIES:

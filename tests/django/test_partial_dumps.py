@@ -23,8 +23,8 @@ from bridge.projections.stores.control import PartitionStart
 from tests.django.models import Applied, Owner, Share, Total
 from tests.django.test_dumps import _flush
 from tests.django.test_store import applied, apply, on_postgres, on_sqlite, sql
-from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import ALL, TOPIC, project
+from tests.projections.stores.test_table_record import work
 
 _APPLIED = Applied._meta.db_table
 _TOTAL = Total._meta.db_table
@@ -84,6 +84,10 @@ def _reset():
     _with(projection.store, lambda _: Repairs(projection, "me").reset({"orders": [TOPIC]}, starts))
 
 
+def _accept():
+    _with(DjangoStore(), lambda store: store.control.record.accept("totals"))
+
+
 def _assert_refused(dump, why, store=None):
     before = Path(dump()[0]).read_text()
     with pytest.raises(OperatorError, match=f"(?s){why}.*loaddata.*{_REBUILD}") as raised:
@@ -92,17 +96,8 @@ def _assert_refused(dump, why, store=None):
     assert Path(dump()[0]).read_text() == before
 
 
-def _suspicions(handler=apply, **options):
-    """Run the projection, and return the findings that it logs."""
-    with capture_logs() as logs:
-        project(handler, DjangoStore(), **options)
-    lines = [line for line in logs if line["event"] == "read_model_suspect"]
-    assert all(_REBUILD in line["hint"] for line in lines)
-    return [line["error"] for line in lines]
-
-
 def _assert_goes_on():
-    assert _suspicions() == []
+    project(apply, DjangoStore())
     assert applied() == ALL
 
 
@@ -115,7 +110,7 @@ def test_offsets_without_their_read_model_stop_the_projection_until_it_is_loaded
     warning = _load(offsets)
     assert f"{_APPLIED} has 0 rows, but had 10" in warning
     assert _REBUILD in warning
-    _assert_refused(dump, f"the rows of {_APPLIED} were not")
+    _assert_refused(dump, f"{_APPLIED} had 10 rows, but it has 0")
     assert _load(read_model) == ""
     _assert_goes_on()
 
@@ -136,7 +131,7 @@ def test_the_other_remedies_of_the_hint_work(dump, remedy):
         _reset()
         assert not ProjectionTable.objects.exclude(expected_rows=None).exists()
     else:
-        ProjectionTable.objects.filter(table_name=_APPLIED).delete()
+        _accept()
     project(apply, DjangoStore())
     assert applied() == (ALL if remedy == "reset" else [])
 
@@ -178,27 +173,47 @@ def test_a_dump_with_the_read_model_is_quiet_and_its_rows_may_be_deleted_later(d
 
 @on_sqlite
 @pytest.mark.usefixtures("projected")
-def test_some_rows_of_a_read_model_only_warn(dump):
+def test_some_rows_of_a_read_model_stop_it_until_they_are_accepted(dump):
     offsets, rows = dump("bridge")[0], dump("django.Applied", "--pks=1,2")[0]
     assert f"rows of {_APPLIED} were loaded without the offsets" in _load(rows)
     _flush()
     assert f"{_APPLIED} has 2 rows, but had 10" in _load(offsets, rows)
-    assert _suspicions() == [f"{_APPLIED} has 2 rows, but had 10 at the loaded offsets"]
-    assert _suspicions() == []
+    _assert_refused(dump, f"{_APPLIED} had 10 rows, but it has 2")
+    _accept()
+    project(apply, DjangoStore())
+    assert applied() == [1, 2]
 
 
 @pytest.mark.usefixtures("projected")
-def test_a_read_model_without_offsets_in_a_new_database_is_reported_once(dump):
-    def handler(event, _tx):
-        sql("SELECT '; UPDATE no_table'")  # the failed look at it must not abort the batch
-        apply(event)
-
+def test_a_read_model_without_offsets_in_a_new_database_stops_its_projection(dump):
     file, warning = dump("django")
     assert _REBUILD in warning
     _empty_database()
     _load(file)
-    assert _suspicions(handler) == [f"{_APPLIED} has rows before the first event changes it"]
-    assert _suspicions(handler, partitions=2) == []
+    with pytest.raises(OperatorError, match=f"its offsets are gone, and {_APPLIED} has rows"):
+        work(Projection("totals", ["orders"], apply, DjangoStore()), 10, group_offsets=10)
+    assert applied() == ALL
+
+
+@pytest.mark.usefixtures("migrated")
+def test_a_rebuilt_table_goes_on_and_an_emptied_one_stops():
+    def count(_event, _tx):
+        total, _ = Total.objects.get_or_create(name="all")
+        total.events += 1
+        total.save()
+
+    projection = Projection("totals", ["orders"], count, DjangoStore())
+    work(projection, 3)
+    _, _, arguments, options = Total._meta.get_field("events").deconstruct()
+    nullable = type(Total._meta.get_field("events"))(*arguments, **options, null=True)
+    nullable.set_attributes_from_name("events")
+    with connection.schema_editor() as editor:  # SQLite copies the table for this
+        editor.alter_field(Total, Total._meta.get_field("events"), nullable)
+    work(projection, 4)
+    assert Total.objects.get().events == 4
+    Total.objects.all().delete()
+    with pytest.raises(OperatorError, match=f"{_TOTAL} had rows"):
+        work(projection)
 
 
 @pytest.mark.usefixtures("migrated")
@@ -331,7 +346,7 @@ def test_the_warnings_need_no_recorded_tables(migrated, dump, origin):
         call_command("migrate", "bridge", verbosity=0)
         _flush()
         assert "the rows of the tables are not known" in _load(old)
-        assert _suspicions(partitions=2) == []
+        project(apply, DjangoStore(), partitions=2)
     Total.objects.create(name="all")
     (file, warning), (whole, quiet) = dump("bridge", "django.Applied"), dump()
     assert f"offsets of projection totals, but not all rows of {_TOTAL}." in warning

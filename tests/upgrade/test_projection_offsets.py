@@ -11,9 +11,11 @@ from itertools import product
 from pathlib import Path
 
 import pytest
+from sqlalchemy import make_url
 
 from bridge.core.projection.offsets import PartitionKey
-from bridge.errors import OperatorError
+from bridge.errors import OperatorError, SetupError
+from bridge.ops.projection.status import projection_status
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections import Projection, SqlStore
 from bridge.projections.repairs import Repairs
@@ -46,6 +48,11 @@ _FAILS_AT_4 = _RELEASED_WORKER.replace(
     "    await tx.", "    1 / (event.sequence_nr - 4)\n    await tx."
 ).replace("SqlStore(url)", 'SqlStore(url), attempts=1, on_error="dead_letter"')
 
+_COLUMNS = (
+    "SELECT t.name || ' ' || c.name || ' ' || c.type || c.pk "
+    "FROM sqlite_master t, pragma_table_info(t.name) c"
+)
+
 _WITH_DEAD_LETTERS = list(
     product(["sqlite", "psycopg", "mariadb"], ["0.2.0", "0.3.0", "0.4.0", "1.0.0", "1.1.0"])
 )
@@ -70,7 +77,7 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
     with closing(sqlite3.connect(file)) as database:
         database.executescript(Path(__file__).with_name("projection_offsets.sql").read_text())
     model = Model(f"sqlite:///{file}")
-    released_schema = model.run("SELECT sql FROM sqlite_master")
+    released_schema = model.run(_COLUMNS)
     store = SqlStore(model.url)
     projection = Projection("totals", ["orders"], apply, store)
     records = [new_record(number, 0, late=number == 3) for number in (5, 3, 6, 7)]
@@ -88,7 +95,7 @@ def test_recorded_tables_adopt_the_tags_and_resume(tmp_path):
 
     asyncio.run(resume())
     assert model.applied() == [6, 7]
-    assert set(released_schema) < set(model.run("SELECT sql FROM sqlite_master"))
+    assert set(released_schema) < set(model.run(_COLUMNS))
 
 
 @_cases(
@@ -134,6 +141,41 @@ def test_released_dead_letters_hold_their_entity_and_are_retried(
     assert model.run("SELECT n FROM applied") == list(range(1, 10))
 
 
+@_cases(in_ci=[("psycopg", "1.1.0"), ("mariadb", "1.1.0")], others=[])
+def test_a_role_that_may_not_migrate_can_wait_and_gets_a_remedy(
+    kind, released, kafka, app, tmp_path, request
+):
+    model, shop = Model(url_of(request, kind)), Shop(kafka.bootstrap_servers, app, tmp_path)
+    shop.publish(numbers("anna", 1, 3))
+    assert _start(released, model, shop).wait() == 0
+    url = make_url(model.url)
+    role, password = f"{url.database}_worker", "" if model.on_mysql else "secret"
+    model.run(f"CREATE USER {role}" + ("" if model.on_mysql else f" PASSWORD '{password}'"))
+    tables = f"{url.database}.*" if model.on_mysql else "ALL TABLES IN SCHEMA public"
+    grant = f"GRANT SELECT, INSERT, UPDATE, DELETE ON {tables} TO {role}"
+    model.run(grant)
+    store = SqlStore(url.set(username=role, password=password))
+    projection = Projection("totals", ["orders"], apply, store)
+
+    async def read():
+        async with store:
+            await projection.wait_for("anna", 3)
+            assert (await projection_status(projection, shop.config))["dead_letters"] == 0
+
+    async def migrate():
+        async with SqlStore(url):
+            pass
+
+    asyncio.run(read())
+    with pytest.raises(SetupError, match="once with the role that owns these tables"):
+        catch_up(projection, shop.config)
+    asyncio.run(migrate())
+    model.run(grant)
+    shop.publish(numbers("anna", 4, 5))
+    catch_up(projection, shop.config)
+    assert model.applied() == [1, 2, 3, 4, 5]
+
+
 @_cases(in_ci=[("psycopg", "0.3.0")], others=_WITH_DEAD_LETTERS)
 def test_a_reset_knows_what_the_released_code_has_applied(
     kind, released, kafka, app, tmp_path, request
@@ -147,7 +189,7 @@ def test_a_reset_knows_what_the_released_code_has_applied(
     async def reset():
         topics = await asyncio.to_thread(SubscribedTopics, projection, shop.config)
         async with projection.store:
-            await Repairs(projection, "ada").reset(topics.by_tag, topics.starts())
+            await Repairs(projection, "ada").reset(topics.by_tag, topics.starts(), keep_rows=True)
 
     projection = Projection("totals", ["orders"], record, SqlStore(model.url))
     shop.publish(numbers("anna", 1, 5))

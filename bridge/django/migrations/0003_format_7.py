@@ -17,7 +17,6 @@ _STATE = [
     migrations.AddField("ProjectionHead", "digests", BytesField(null=True)),
     migrations.AddField("ProjectionLateEvent", "digests", BytesField(null=True)),
     migrations.AddField("ProjectionFailure", "digests", BytesField(null=True)),
-    migrations.AddField("ProjectionTags", "handler", models.TextField(null=True)),
     migrations.AddField("ProjectionTags", "replaces", models.TextField(null=True)),
     migrations.AddField("ProjectionTags", "lost_offsets", models.BigIntegerField(null=True)),
     migrations.AddField("ProjectionTags", "retired", models.BooleanField(null=True)),

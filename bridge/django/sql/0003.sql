@@ -10,9 +10,6 @@ ALTER TABLE bridge_projection_late ADD COLUMN digests {short_bytes};
 -- name: bridge_projection_failures__digests
 ALTER TABLE bridge_projection_failures ADD COLUMN digests {short_bytes};
 
--- name: bridge_projection_tags__handler
-ALTER TABLE bridge_projection_tags ADD COLUMN handler TEXT;
-
 -- name: bridge_projection_tags__replaces
 ALTER TABLE bridge_projection_tags ADD COLUMN replaces TEXT;
 

@@ -12,7 +12,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from confluent_kafka import Consumer, ConsumerGroupState, KafkaError, KafkaException, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupState,
+    ConsumerGroupTopicPartitions,
+    KafkaError,
+    KafkaException,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient
 from tenacity import wait_exponential
 
@@ -25,7 +32,7 @@ from bridge.kafka.client.admin_calls import (
     await_result,
 )
 from bridge.kafka.client.deadline import Deadline
-from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.errors import kafka_errors, outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.logs import get_logger
@@ -107,6 +114,33 @@ class GroupInspector:
         if found.state in _REBALANCING:
             return None
         return [_member(member) for member in found.members]
+
+    def topics(self) -> Collection[str] | None:
+        """Return the topics that the members own; None if `members` does not know them."""
+        members = self.members()
+        return None if members is None else {t for member in members for t, _ in member.partitions}
+
+    def total_offsets(self, partitions: Collection[tuple[str, int]]) -> int:
+        """Return the sum of the group's offsets in these partitions.
+
+        Raises:
+            UnavailableError: the brokers cannot be queried.
+        """
+        if not partitions:
+            return 0
+        admin = create_client(AdminClient, self._settings.administrator())
+        wanted = ConsumerGroupTopicPartitions(self.name, [TopicPartition(*tp) for tp in partitions])
+        try:
+            with kafka_errors(f"reading the offsets of group {self.name}"):
+                request = admin.list_consumer_group_offsets(
+                    [wanted], request_timeout=CALL_TIMEOUT_S
+                )
+                found: Any = await_result(
+                    request[self.name], CALL_TIMEOUT_S, settings=self._settings
+                )
+        finally:
+            del admin  # the error holds this frame, and may be kept for long
+        return sum(max(0, tp.offset) for tp in found.topic_partitions)
 
     def holds(self, owner: str, shard: int) -> bool:
         """Return whether the shard is assigned to `owner`, waiting for a rebalance to finish.

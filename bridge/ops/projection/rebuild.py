@@ -31,7 +31,7 @@ from bridge.ops.projection.journal_cut import JournalCut
 from bridge.ops.projection.spool import EventSpool
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, new_mark
-from bridge.projections.repairs import Repairs
+from bridge.projections.repairs import Restart
 from bridge.projections.replays import Replays, read_replays
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError
@@ -87,39 +87,45 @@ class Rebuild:
 
     Args:
         cut: its high watermarks are where the workers go on.
+
+    Attributes:
+        restart: the reset that must precede `run`.
     """
 
     def __init__(
-        self, projection: ProjectionSpec, config: Config, repairs: Repairs, cut: SubscribedTopics
+        self,
+        projection: ProjectionSpec,
+        config: Config,
+        cut: SubscribedTopics,
+        spools: Mapping[str, EventSpool],
     ) -> None:
         self._name = projection.name
         self._store = projection.store
         self._config = config
-        self._repairs = repairs
+        self._spools = spools
         self._cut = cut
         self._mark = new_mark()
         names = {journal: topic_names(config, journal) for journal in config.journals}
         subscription = _JournalSubscription(projection.tags, names, journal_traits(config))
         self._applier = Applier(projection, subscription, _pause, None, payload_decoder(config))
-
-    async def run(self, spools: Mapping[str, EventSpool], progress: ProgressCallback) -> None:
-        """Reset the projection, apply the events, and let the workers go on.
-
-        Raises:
-            OperatorError: an event has failed, or another reset has taken over.
-            BridgeError: the reset itself has failed, or the read model is misconfigured.
-        """
         starts = {
-            tp: PartitionStart(self._mark + self._cut.ids[tp[0]], log.end)
-            for tp, log in self._cut.logs.items()
+            tp: PartitionStart(self._mark + cut.ids[tp[0]], log.end) for tp, log in cut.logs.items()
         }
         for name, spool in spools.items():
             starts[JOURNAL_PREFIX + name, 0] = PartitionStart(self._mark, -spool.count)
-        await self._repairs.reset(self._cut.by_tag, starts)
-        for name, spool in spools.items():
+        self.restart = Restart(projection, cut.by_tag, starts)
+
+    async def run(self, progress: ProgressCallback) -> None:
+        """Apply the events, and let the workers go on.
+
+        Raises:
+            OperatorError: an event has failed, or another reset has taken over.
+            BridgeError: the read model is misconfigured.
+        """
+        for name, spool in self._spools.items():
             await self._retrying(partial(self._apply, name, spool, progress))
             await self._retrying(partial(self._remember, name, spool))
-        await self._retrying(partial(self._repairs.control.end_rebuild, self._name, self._mark))
+        await self._retrying(partial(self._store.control.end_rebuild, self._name, self._mark))
         if events_left(await self._retrying(partial(self._store.stored, self._name))) is not None:
             raise self._taken_over()
 

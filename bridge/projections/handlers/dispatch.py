@@ -31,7 +31,7 @@ from bridge.writer.events import Event as WriterEvent
 from bridge.writer.events import is_model_class
 from bridge.writer.models import ModelCodec
 
-__all__ = ["Dispatcher", "is_plain_dispatcher"]
+__all__ = ["Dispatcher", "functions_of", "is_plain_dispatcher"]
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _Role = Literal["payload", "event", "tx"]
@@ -280,3 +280,11 @@ def _role(name: str, kind: object) -> _Role | None:
         return "payload"
     is_tx = name == "tx" or is_session_class(kind) or kind in (Connection, AsyncConnection)
     return "tx" if is_tx else None
+
+
+def functions_of(handler: Callable[..., Any]) -> list[Callable[..., Any]]:
+    """Return the functions of a dispatcher, or else the handler."""
+    if not isinstance(dispatcher := inspect.unwrap(handler), Dispatcher):
+        return [handler]
+    routes = (*dispatcher._routes.values(), dispatcher._deletions)
+    return [route._function for route in routes if route is not None]

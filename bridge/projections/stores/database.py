@@ -210,6 +210,8 @@ class ReadModelDatabase:
         record: _Step | None = None,
         lock_wait_s: int | None = None,
         turn: Turn | None = None,
+        observe: Callable[[str], object],
+        finish: _Step,
     ) -> AsyncIterator[AsyncConnection]:
         """Open a transaction for handlers, whose errors pass through.
 
@@ -218,6 +220,8 @@ class ReadModelDatabase:
             prepare: runs first.
             record: stores that events are applied. It runs last if handlers could commit it.
             turn: is awaited without a limit.
+            observe: gets each statement of the block, and may raise to refuse it.
+            finish: runs after the block, in the handler's session.
         """
 
         async def start(transaction: AsyncExitStack) -> tuple[AsyncConnection, TransactionGuard]:
@@ -252,14 +256,16 @@ class ReadModelDatabase:
                 break
         async with transaction:
             try:
-                with watch_of(connection).listening():
+                with watch_of(connection).listening(observe):
                     yield connection
+                with translate_commit_errors():
+                    await guard.confirm()
+                    await guard.stop()
+                with translate_errors(doing):
+                    await finish(connection)
             finally:  # USE has no local form, and the application may get this connection next
                 if self._is_mysql and not self._owns_engine:
                     await self.own_session.restore(connection)
-            with translate_commit_errors():
-                await guard.confirm()
-                await guard.stop()
             if turn is not None:
                 with translate_errors(doing):
                     await turn.confirm(connection)

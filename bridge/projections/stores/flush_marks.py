@@ -6,20 +6,14 @@ very topic, so a loaded dump, a reset and a recreated topic each end it.
 """
 
 from collections.abc import Mapping
-from typing import Any
 
-from sqlalchemy import Connection, Row, Select, column, exists, inspect, select, table
-from sqlalchemy.exc import DBAPIError
+from sqlalchemy import column, exists, inspect, select, table
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.errors import OperatorError
-from bridge.logs import get_logger
-from bridge.projections.stores.errors import is_transient
 from bridge.projections.stores.tables import ProjectionTables
 
-__all__ = ["read_optional", "require_not_flushed"]
-
-_log = get_logger("bridge.projection")
+__all__ = ["require_not_flushed"]
 
 
 async def require_not_flushed(
@@ -36,7 +30,9 @@ async def require_not_flushed(
         offsets.c.projection == projection, offsets.c.topic == marks.c.topic
     )
     wanted = select(marks).where(marks.c.projection == projection, ~is_restored)
-    for mark in await connection.run_sync(read_optional, marks.name, schema, wanted) or ():
+    if not await connection.run_sync(lambda plain: inspect(plain).has_table(marks.name, schema)):
+        return  # only the Django app creates it
+    for mark in await connection.execute(wanted):
         # A rebuild or a handler's commit may have put a prefix before the id.
         if mark.topic_id.rpartition(":")[2] == topic_ids.get(mark.topic):
             raise OperatorError(
@@ -48,23 +44,3 @@ async def require_not_flushed(
                 "are, run `bridge projection reset`",
                 code="projection-offsets",
             )
-
-
-def read_optional(
-    connection: Connection, name: str, schema: str | None, query: Select[Any]
-) -> list[Row[Any]] | None:
-    """Query a table of the Django app. Return None if it is missing, or unreadable (logged)."""
-    if not inspect(connection).has_table(name, schema):
-        return None
-    try:
-        with connection.begin_nested():
-            return list(connection.execute(query))
-    except DBAPIError as e:
-        if is_transient(e):
-            raise
-        _log.warning(
-            "read_model_unchecked",
-            error=f"table {name} cannot be read",
-            hint="grant the role the same privileges on it as on bridge_projection_offsets",
-        )
-        return None

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from copy import copy
 from functools import cached_property, partial
@@ -27,14 +27,14 @@ from bridge.migrations.read_models import roll_back_prepared_batches
 from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, ClaimLostError
-from bridge.projections.stores.control import StoreControl
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, watch_of
 from bridge.projections.stores.dialects.base import ELSEWHERE, HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
 from bridge.projections.stores.flush_marks import require_not_flushed
+from bridge.projections.stores.lineage import lock_projection
 from bridge.projections.stores.schema import ensure_tables, use_own_schema
-from bridge.projections.stores.sql_control import SqlControl, lock_projection
+from bridge.projections.stores.sql_control import SqlControl
 from bridge.projections.stores.sql_locks import sql_locks
 from bridge.projections.stores.tables import ProjectionTables, matching
 
@@ -82,7 +82,7 @@ class SqlStore:
             )
         self._isolation_level = isolation_level
         self.locks: BatchLocks | None = None
-        self._control: StoreControl | None = None
+        self._control: SqlControl | None = None
         self._given = engine_or_url(database)
         self._tables = ProjectionTables(schema)
         self._max_idle_s = max_idle_s
@@ -116,11 +116,17 @@ class SqlStore:
                 await database.disconnect()
 
     @property
-    def control(self) -> StoreControl:
+    def control(self) -> SqlControl:
         """The tags, failures and dead letters, once the store is open."""
         if self._control is None:
             raise RuntimeError("the store is not open")
         return self._control
+
+    @property
+    def location(self) -> Hashable:
+        """Equal for open stores that are known to use the same tables."""
+        url = self._given if isinstance(self._given, URL) else self._given.url
+        return url.host, url.port, url.database, self._database.dialect.schema
 
     @property
     def event_loop(self) -> asyncio.AbstractEventLoop | None:
@@ -150,6 +156,7 @@ class SqlStore:
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
         database, offsets = self._database, self._tables.offsets
         database.dialect.check_key(projection=key.projection, topic=key.topic)
+        await self.control.record.check(key.projection)
         is_partition = matching(offsets, **key._asdict())
         raise_epoch = update(offsets).where(*is_partition).values(epoch=offsets.c.epoch + 1)
         doing = f"claiming partition {key.partition} of {key.topic}"
@@ -217,13 +224,15 @@ class SqlStore:
         database, key = self._database, claim.key
         is_exclusive = claim.in_turn and claim.has_peers and claim.after_conflict
         beside = key if claim.has_peers and not is_exclusive else None
-        return database.guarded(
+        guarded = partial(
+            database.guarded,
             "writing to the read model",
             owned,
             prepare=partial(self._lock_all_offsets, owned) if is_exclusive else None,
             record=record,
             turn=database.turn(key.projection, beside) if claim.in_turn else None,
         )
+        return self.control.record.batch(key.projection, guarded)
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         watch = watch_of(tx)

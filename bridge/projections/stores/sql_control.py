@@ -14,14 +14,14 @@ from heapq import heappop, heappush
 from types import MappingProxyType
 from typing import Any, Final
 
-from sqlalchemy import Row, Select, delete, func, insert, select, update
+from sqlalchemy import Row, Select, delete, exists, func, insert, or_, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.digests import UNKNOWN
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
 from bridge.envelope.inbound import Event
 from bridge.migrations.read_models import columns_of_format_6
-from bridge.projections.replays import REPLAY_PREFIX, plan_reset
+from bridge.projections.replays import REPLAY_PREFIX, plan_reset, without_replays
 from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, row_key
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import (
@@ -38,10 +38,16 @@ from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabas
 from bridge.projections.stores.dialects.base import HEAD, LATE, WAITING, chunks
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.flush_marks import require_not_flushed
+from bridge.projections.stores.lineage import Lineage, lock_projection
+from bridge.projections.stores.reset_checks import clear_record, require_cleared
 from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
+from bridge.projections.stores.table_record import TableRecord
 from bridge.projections.stores.tables import matching
+from bridge.projections.stores.writes import Writes
 
-__all__ = ["RESET_WAIT_S", "SqlControl", "lock_projection"]
+__all__ = ["RESET_WAIT_S", "SqlControl"]
+
+_Starts = Mapping[tuple[str, int], PartitionStart]
 
 _DELETED_KEY = "bridge_deleted"
 
@@ -68,6 +74,8 @@ class SqlControl:
     """Implements `StoreControl`."""
 
     def __init__(self, database: ReadModelDatabase) -> None:
+        self.record = TableRecord(database)
+        self.lineage = Lineage(database)
         self._database = database
         self._tables = database.tables
         self._upsert = database.dialect.upsert
@@ -90,21 +98,61 @@ class SqlControl:
     def reset(
         self, projection: str, topics: TagTopics, starts: Mapping[tuple[str, int], PartitionStart]
     ) -> AbstractAsyncContextManager[AsyncConnection]:
-        tables = self._tables
+        return self.reset_together({projection: (topics, starts)}, {})
+
+    def reset_together(
+        self, plans: Mapping[str, tuple[TagTopics, _Starts]], must_clear: Mapping[str, bool]
+    ) -> AbstractAsyncContextManager[AsyncConnection]:
+        """Do what `reset` does for several projections, unless that would harm another one.
+
+        Args:
+            must_clear: the projections whose rows must be gone at the end of the block, and whether
+                each has an `on_reset`.
+        """
+        needs_proof: dict[str, bool] = {}
 
         async def prepare(connection: AsyncConnection) -> None:
-            await lock_projection(self._database, connection, projection)
-            stored = await self._fence(connection, projection)
-            plan = plan_reset(stored, starts)
-            await SqlHistory(self._database, connection, projection).extend(plan.passed_again)
-            await self._restart_offsets(connection, projection, stored, {**starts, **plan.rows})
-            await self._store_topics(connection, projection, topics)
-            for table in (tables.heads, tables.late, tables.dead_letters, tables.failures):
-                await connection.execute(delete(table).where(table.c.projection == projection))
+            for projection, (topics, starts) in plans.items():
+                has_applied = await self._restart(connection, projection, topics, starts)
+                if projection in must_clear:
+                    needs_proof[projection] = has_applied and not must_clear[projection]
 
-        rows = {"projection": projection}
-        return self._database.guarded(
-            "resetting the projection", rows, prepare=prepare, lock_wait_s=RESET_WAIT_S
+        async def finish(writes: Writes, tx: AsyncConnection) -> None:
+            written = await self.record.uses(writes, tx)
+            async with self._database.own_session(tx):
+                await require_cleared(tx, self._tables, plans, written, needs_proof)
+                await clear_record(tx, self._tables, plans)
+
+        rows = {"projection": next(iter(plans))}
+        guarded = partial(
+            self._database.guarded,
+            "resetting the projection",
+            rows,
+            prepare=prepare,
+            lock_wait_s=RESET_WAIT_S,
+        )
+        return self.record.watched(guarded, finish)
+
+    async def _restart(
+        self, connection: AsyncConnection, projection: str, topics: TagTopics, starts: _Starts
+    ) -> bool:
+        """Return whether the projection has got anywhere since it last started."""
+        tables, is_own = self._tables, self._tables.tags.c.projection == projection
+        await lock_projection(self._database, connection, projection)
+        stored = await self._fence(connection, projection)
+        plan = plan_reset(stored, starts)
+        await SqlHistory(self._database, connection, projection).extend(plan.passed_again)
+        await self._restart_offsets(connection, projection, stored, {**starts, **plan.rows})
+        await self._store_topics(connection, projection, topics)
+        for table in (tables.heads, tables.late, tables.dead_letters, tables.failures):
+            await connection.execute(delete(table).where(table.c.projection == projection))
+        is_unknown = or_(tables.tags.c.lost_offsets > 0, tables.tags.c.retired)
+        has_lost_offsets = await connection.scalar(select(exists().where(is_own, is_unknown)))
+        await connection.execute(
+            update(tables.tags).where(is_own).values(lost_offsets=0, retired=None)
+        )
+        return bool(has_lost_offsets) or any(
+            o.next_offset for o in without_replays(stored).values()
         )
 
     async def offset_rows(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
@@ -259,13 +307,15 @@ class SqlControl:
         async def record(connection: AsyncConnection) -> None:
             await connection.execute(delete(table).where(is_letter))
 
-        async with self._database.guarded(
+        guarded = partial(
+            self._database.guarded,
             "taking a dead letter",
             partition,
             prepare=prepare,
             record=record,
             turn=self._database.turn(projection),
-        ) as connection:
+        )
+        async with self.record.batch(projection, guarded) as connection:
             yield connection
 
     async def set_error(self, projection: str, letter: DeadLetter, error: str) -> None:
@@ -442,15 +492,6 @@ class SqlControl:
     async def _rows(self, doing: str, query: Select[Any]) -> Sequence[Row[Any]]:
         async with self._database.transaction(doing) as connection:
             return (await connection.execute(query)).all()
-
-
-async def lock_projection(
-    database: ReadModelDatabase, connection: AsyncConnection, projection: str
-) -> None:
-    """Lock a projection's row of tags, which is created without tags if it is missing."""
-    database.dialect.check_key(projection=projection)
-    lock = database.dialect.upsert(database.tables.tags, ["projection"])
-    await connection.execute(lock, {"projection": projection})
 
 
 def _storable(message: str) -> str:

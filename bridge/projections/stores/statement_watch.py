@@ -63,8 +63,9 @@ class StatementWatch:
         self._repeat: RepeatBatchError | None = None
 
     @contextmanager
-    def listening(self) -> Iterator[None]:
-        """Enclose the calls of a handler. Raises RepeatBatchError."""
+    def listening(self, observe: Callable[[str], object]) -> Iterator[None]:
+        """Enclose the calls of a handler, and add an observer. Raises RepeatBatchError."""
+        self.observers.append(observe)
         with ExitStack() as listeners:
             before = (self._connection, "before_cursor_execute", self._before_cursor_execute)
             event.listen(*before, retval=True)

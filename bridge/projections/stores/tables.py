@@ -74,7 +74,6 @@ class ProjectionTables:
             "tags",
             _name("projection", primary_key=True),
             Column("topics", _TEXT),
-            Column("handler", Text),
             Column("replaces", Text),
             Column("lost_offsets", BigInteger),
             Column("retired", Boolean),

@@ -13,6 +13,7 @@ from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.group_consumer import GroupConsumer
+from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.kafka.state.cursors import latest_cursors
@@ -21,6 +22,8 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.claimer import PartitionClaimer
 from bridge.projections.worker.loop import Worker
 from bridge.projections.worker.ports import WorkerObserver
+from bridge.projections.worker.store_checks import StoreChecks
+from bridge.projections.worker.succession import PredecessorBarrier
 from bridge.projections.worker.switch_barrier import SwitchBarrier
 
 __all__ = ["assemble_worker", "journal_traits", "subscription_of"]
@@ -40,6 +43,7 @@ def assemble_worker(
     brokers = brokers or brokers_of(config)
     topics, logs = brokers.topics, LogRangeReader(brokers.settings)
     group = projection_group_name(config.app, projection.name)
+    former_group = projection_group_name(config.app, projection.replaces or "")
     settings, subscription = brokers.settings, subscription_of(projection, config)
 
     def cursors_of(topic: str) -> list[Cursor]:
@@ -60,6 +64,8 @@ def assemble_worker(
         payload_decoder(config),
         SwitchBarrier(projection, cursors_of),
         has_relay,
+        StoreChecks(projection, GroupInspector(settings, group).total_offsets),
+        PredecessorBarrier(projection, GroupInspector(settings, former_group).topics),
     )
 
 

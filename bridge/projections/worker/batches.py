@@ -28,6 +28,7 @@ from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OutOfOrderError
 from bridge.projections.worker.ports import WorkerObserver
+from bridge.projections.worker.succession import Succession
 
 __all__ = ["BatchBuilder", "BatchItem", "EventBatch", "Refusal", "index_of", "log_fields"]
 
@@ -107,6 +108,7 @@ class BatchBuilder:
         is_relayed: Callable[[str], bool],
     ) -> None:
         self._store = projection.store
+        self._succession = Succession(projection, subscription)
         self._needs_all = projection.start == "beginning"
         self._subscription = subscription
         self._observer = observer
@@ -134,6 +136,8 @@ class BatchBuilder:
         items, refused = await self._decoded(claim, records)
         if replays and items and replays.covers(key.topic, key.partition, items[0].seen.offset):
             items = await self._with_replays(key, replays, items)
+        if items and (passed := await self._succession.applied_by_others(items)):
+            items = [_as_replay(item) if item.seen.offset in passed else item for item in items]
         entities, beside = {item.seen.key for item in items}, self._subscription.beside(key.topic)
         known = await self._store.known(key, entities, beside) if items else AppliedEvents({}, {})
 
@@ -218,10 +222,11 @@ class BatchBuilder:
                 event.topic, event.partition, seen, heads.get(seen.key)
             )
 
-        return [
-            item._replace(event=replace(item.event, replayed=True)) if is_replayed(*item) else item
-            for item in items
-        ]
+        return [_as_replay(item) if is_replayed(*item) else item for item in items]
+
+
+def _as_replay(item: BatchItem) -> BatchItem:
+    return item._replace(event=replace(item.event, replayed=True))
 
 
 def _as_late(item: BatchItem) -> BatchItem:

@@ -28,6 +28,8 @@ from bridge.projections.worker.foreign_stores import ForeignStoreWatch
 from bridge.projections.worker.inbox import RecordInbox
 from bridge.projections.worker.lanes import LaneFinder
 from bridge.projections.worker.ports import Consumer, PartitionId, TopicAdmin, WorkerObserver
+from bridge.projections.worker.store_checks import StoreChecks
+from bridge.projections.worker.succession import PredecessorBarrier
 from bridge.projections.worker.switch_barrier import SwitchBarrier
 
 __all__ = ["Worker", "require_same_tags"]
@@ -67,6 +69,8 @@ class Worker:
         decoder: PayloadDecoder | None = None,
         barrier: SwitchBarrier | None = None,
         is_relayed: Callable[[str], bool] = lambda _: False,
+        checks: StoreChecks | None = None,
+        predecessor: PredecessorBarrier | None = None,
     ) -> None:
         self._error: BridgeError | None = None
         self._releasing = asyncio.Event()
@@ -77,6 +81,8 @@ class Worker:
         self._topics = topics
         self._claimer = claims
         self._barrier = barrier or SwitchBarrier(projection, lambda _: ())
+        self._checks = checks or StoreChecks(projection)
+        self._predecessor = predecessor or PredecessorBarrier(projection)
         self._applier = Applier(
             projection,
             subscription,
@@ -203,6 +209,7 @@ class Worker:
         return False
 
     async def _register(self) -> None:
+        await self._checks.start()
         await require_same_tags(self._projection, self._subscription.topics_by_tag)
         await self._claimer.begin(self._subscription.topics)
 
@@ -298,6 +305,7 @@ class Worker:
         if (now := now_s()) >= self._next_refresh_s:
             await self._refresh_subscription()
             await self._drop_outdated_claims()
+            await self._checks.poll()
             await self._foreign_stores.check(self._partitions - self.owned)
             self._next_refresh_s = now + _TOPICS_EVERY_S
         if not self._subscribed:
@@ -364,6 +372,7 @@ class Worker:
             return
         async with self._batch:
             assignment = self._assignment
+            await self._checks.note_lost_offsets(self._partitions)
             claims = await self._claimer.take(wanted)
             await self._register()  # after the claims, which a later reset invalidates
             for tp, claim in claims.items():
@@ -430,7 +439,8 @@ class Worker:
             records = self._inbox.admitted(tp, self._applier.fetch_records, self._barrier.waiting)
             if claim is None or not records:
                 continue
-            if records := await self._barrier.admitted(tp, records):
+            records = await self._barrier.admitted(tp, records)
+            if records := await self._predecessor.admitted(tp, records):
                 await self._move(tp, claim, partial(self._applier.apply, claim, records))
                 has_applied = True
         return has_applied

@@ -105,7 +105,8 @@ def test_a_retry_that_commits_keeps_its_dead_letter_and_a_reset_recovers(model):
                 await repairs.reset(TAGS, START)
             with pytest.raises(OperatorError, match="has committed in the middle"):
                 await store.claim(KEY, "id-1", 0)
-            await Repairs(Projection("totals", ["orders"], apply, store), "a").reset(TAGS, START)
+            repairs = Repairs(Projection("totals", ["orders"], apply, store), "a")
+            await repairs.reset(TAGS, START, keep_rows=True)
             assert (await store.claim(KEY, "id-1", 0)).topic_id == "id-1"
 
     asyncio.run(repair())

@@ -4,6 +4,7 @@ import asyncio
 import secrets
 from collections.abc import Iterator
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,7 +18,6 @@ from bridge.projections import SqlStore
 from bridge.projections.stores.base import HandlerMisuseError
 from tests.contracts.offset_store import ANNA, KEY
 from tests.contracts.store_control import START, TAGS, letter
-from tests.logs.capture import capture_logs
 from tests.projections.stores.databases import (
     DATABASES,
     SERVERS,
@@ -206,15 +206,19 @@ def test_a_role_that_may_not_create_tables_gets_a_remedy(url: str, role: str) ->
 
 @pytest.mark.parametrize("url", _MYSQL, indirect=True)
 def test_only_innodb_can_roll_back(url: str) -> None:
-    run_sql(url, "CREATE TABLE totals (n int) ENGINE=MyISAM")
-    with capture_logs() as logs:
-        _apply(SqlStore(url))
-    assert [(line["event"], line["tables"]) for line in logs] == [
-        ("tables_not_transactional", ["totals"])
-    ]
+    run_sql(url, "CREATE TABLE unrelated (n int) ENGINE=MyISAM")
+    _apply(SqlStore(url))
     run_sql(url, "ALTER TABLE bridge_projection_offsets ENGINE=MyISAM")
     with pytest.raises(SetupError, match="bridge_projection_offsets does not use InnoDB"):
         _apply(SqlStore(url))
+
+
+def test_sqlite_without_a_journal_cannot_roll_back(tmp_path: Path) -> None:
+    engine = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/model.db", poolclass=NullPool)
+    turn_off = "PRAGMA journal_mode = OFF"
+    event.listen(engine.sync_engine, "connect", lambda raw, _: raw.cursor().execute(turn_off))
+    with pytest.raises(SetupError, match="cannot roll a write back"):
+        _apply(SqlStore(engine))
 
 
 @pytest.mark.parametrize("url", _MYSQL, indirect=True)

@@ -53,7 +53,7 @@ class _Mailer:
     async def reset(self):
         self.replays.clear()
         starts = {(TOPIC, 0): PartitionStart(self.topic_id, 0)}
-        await Repairs(self.projection, "ada").reset({"orders": [TOPIC]}, starts)
+        await Repairs(self.projection, "ada").reset({"orders": [TOPIC]}, starts, keep_rows=True)
 
     async def retry(self, letter):
         self.fails.clear()

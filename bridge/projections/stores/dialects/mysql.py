@@ -9,7 +9,6 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
 from bridge.errors import SetupError, shortened
-from bridge.logs import get_logger
 from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect, chunks
 from bridge.projections.stores.dialects.mysql_guard import MysqlGuard
@@ -17,7 +16,6 @@ from bridge.projections.stores.tables import MYSQL_KEY_BYTES, ProjectionTables
 
 __all__ = ["MysqlStoreDialect"]
 
-_log = get_logger("bridge.projection")
 
 _SCHEMA_WAIT_S: Final = 30
 _NOT_INNODB: Final = text(
@@ -76,10 +74,6 @@ class MysqlStoreDialect(StoreDialect):
                 f"run ALTER TABLE {own[0]} ENGINE=InnoDB",
                 code="unsupported",
             )
-        if metadata.schema is not None:
-            names = list(await connection.scalars(_NOT_INNODB, {"schema": None}))
-        if names:
-            _log.warning("tables_not_transactional", tables=names)
 
     def check_key(self, **columns: str | bytes) -> None:
         # Without a strict sql_mode the server would cut the value, and merge two keys.

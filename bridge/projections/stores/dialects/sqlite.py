@@ -13,6 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from sqlalchemy.util import await_only
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
+from bridge.errors import SetupError
 from bridge.projections.stores.dialects.base import StoreDialect, chunks
 from bridge.projections.stores.dialects.sqlite_queue import first_in_queue
 from bridge.projections.stores.transaction_guard import TransactionGuard
@@ -89,6 +90,14 @@ class SqliteStoreDialect(StoreDialect):
     async def find_schema(self, connection: AsyncConnection) -> str:
         self._file = (await connection.exec_driver_sql("PRAGMA database_list")).all()[0].file
         return ""
+
+    async def check_tables(self, connection: AsyncConnection) -> None:
+        if (await connection.exec_driver_sql("PRAGMA journal_mode")).scalar() == "off":
+            raise SetupError(
+                "read model: with journal_mode = OFF, SQLite cannot roll a write back",
+                "remove that PRAGMA from the set-up of the engine's connections",
+                code="unsupported",
+            )
 
     def queue(self) -> AbstractAsyncContextManager[None]:
         return first_in_queue(self._file) if self._file else super().queue()

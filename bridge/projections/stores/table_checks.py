@@ -1,0 +1,181 @@
+"""Compare the tables that a projection has written to with their record.
+
+An empty table is suspect if it had rows after the last batch. Only then does its storage id count,
+so a restore, a migration or a repack that keeps the rows raises no alarm. Other programs may empty
+a table that the handler only inserts into, such as a queue: no later event depends on its rows.
+
+A batch that deletes rows makes `has_rows` unknown in its own transaction. A verdict is reached
+while the record's row is locked, so it sees both that change and the deletion, or neither.
+"""
+
+from collections.abc import Collection, Mapping
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
+
+from sqlalchemy import Row, delete, func, select, update
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.errors import OperatorError
+from bridge.projections.stores import catalog
+from bridge.projections.stores.tables import ProjectionTables, matching
+
+__all__ = ["ACCEPT", "REBUILD", "Findings", "TableCheck", "listed", "mismatch", "offsets_are_gone"]
+
+Occasion: TypeAlias = Literal["check", "after batch", "accept"]
+
+REBUILD: Final = "rebuild the read model with `bridge projection reset MODULE:NAME`"
+ACCEPT: Final = "run `bridge projection accept MODULE:NAME`"
+
+_MAX_NAMED: Final = 10
+
+
+class Findings(NamedTuple):
+    """The state of a projection whose tables match its offsets.
+
+    Attributes:
+        records: by table.
+        has_rows: of the tables that can be read.
+        applies_again: it is behind where its consumer group was when it started without offsets.
+    """
+
+    records: Mapping[str, Row[Any]]
+    has_rows: Mapping[str, bool]
+    applies_again: bool
+
+
+class TableCheck:
+    """The record of one projection, in one transaction of the store's own session."""
+
+    def __init__(
+        self, tables: ProjectionTables, connection: AsyncConnection, projection: str
+    ) -> None:
+        self._tables = tables
+        self._written = tables.written
+        self._connection = connection
+        self._projection = projection
+        # Django's store of format 6 has also kept a row without a table.
+        self._is_own = (
+            *matching(tables.written, projection=projection),
+            tables.written.c.table_name != "",
+        )
+
+    async def records(self) -> dict[str, Row[Any]]:
+        """Return the recorded tables."""
+        rows = await self._connection.execute(select(self._written).where(*self._is_own))
+        return {row.table_name: row for row in rows}
+
+    async def run(self, occasion: Occasion) -> Findings:
+        """Bring the record up to date; at READ COMMITTED.
+
+        Raises:
+            OperatorError: the tables do not match the offsets, or the projection is retired.
+        """
+        tags, offsets = self._tables.tags, self._tables.offsets
+        records = await self.records()  # before the offsets, which are stored first
+        of_tags, of_offsets = (matching(t, projection=self._projection) for t in (tags, offsets))
+        wanted = (
+            select(tags.c.retired).where(*of_tags),
+            select(tags.c.lost_offsets).where(*of_tags),
+            select(func.sum(offsets.c.next_offset)).where(*of_offsets),
+        )
+        state = select(*(query.scalar_subquery() for query in wanted))
+        is_retired, lost, progress = (await self._connection.execute(state)).one()
+        if is_retired:
+            raise mismatch(
+                self._projection,
+                "it is retired, so it would apply every event again",
+                f"remove it from your deployment. To bring it back, {REBUILD}",
+            )
+        ids, has_rows = await self._look_at(records)
+        if records and progress is None:
+            await self._start_afresh(records, has_rows, occasion)
+            records, has_rows = {}, {}
+        if changed := [t for t in has_rows if _differs(records[t], ids[t], has_rows[t])]:
+            has_rows |= await self._judge(changed, occasion)
+            records = await self.records()
+        return Findings(records, has_rows, bool(lost) and (progress or 0) < lost)
+
+    async def _look_at(
+        self, names: Collection[str]
+    ) -> tuple[Mapping[str, str | None], dict[str, bool]]:
+        ids = await catalog.storage_ids(self._connection, names)
+        readable = [name for name, storage_id in ids.items() if storage_id is not None]
+        return ids, await catalog.have_rows(self._connection, readable)
+
+    async def _start_afresh(
+        self, records: Mapping[str, Row[Any]], has_rows: Mapping[str, bool], occasion: Occasion
+    ) -> None:
+        filled = [t for t, found in has_rows.items() if found and records[t].kind != "drained"]
+        if filled and occasion != "accept":
+            raise offsets_are_gone(self._projection, filled)
+        await self._connection.execute(delete(self._written).where(*self._is_own))
+
+    async def _judge(self, names: Collection[str], occasion: Occasion) -> Mapping[str, bool]:
+        written, run = self._written, self._connection.execute
+        is_named = written.c.table_name.in_(names)
+        await run(update(written).where(*self._is_own, is_named).values(kind=written.c.kind))
+        records = await self.records()
+        ids, has_rows = await self._look_at(records.keys() & names)
+        emptied = []
+        for name, found in has_rows.items():
+            record, values = records[name], {"has_rows": found, "storage_id": ids[name]}
+            if record.expected_rows and occasion != "accept":
+                await self._require_loaded(name, record.expected_rows)
+            if record.has_rows and not found and record.kind != "drained":
+                is_same = record.storage_id in (None, ids[name])
+                if is_same and occasion == "after batch":
+                    pass  # a trigger or a function of the handler's has deleted the rows
+                elif is_same and (occasion == "accept" or record.kind == "inserted"):
+                    values["kind"] = "drained"
+                elif occasion != "accept":
+                    emptied.append(name)
+                    continue
+            is_row = (*self._is_own, written.c.table_name == name)
+            await run(update(written).where(*is_row).values(**values, expected_rows=None))
+        if emptied:
+            raise mismatch(
+                self._projection,
+                f"{listed(emptied)} had rows after its last batch, but was emptied or created "
+                "again, so the read model lacks the events before its offsets",
+                f"restore the rows, or {REBUILD}. If they were deleted on purpose, {ACCEPT}",
+            )
+        return has_rows
+
+    async def _require_loaded(self, name: str, expected: int) -> None:
+        if (found := await catalog.count_rows(self._connection, name)) < expected:
+            raise mismatch(
+                self._projection,
+                f"its offsets were loaded from a dump in which {name} had {expected} rows, but "
+                f"it has {found}, so the read model lacks events before these offsets",
+                f"load the read model from the same dump with `manage.py loaddata`, or {REBUILD}. "
+                f"If you have left the rows out on purpose, {ACCEPT}",
+            )
+
+
+def _differs(record: Row[Any], storage_id: str | None, has_rows: bool) -> bool:
+    if record.kind == "drained":
+        return False
+    found = (has_rows, storage_id, None)
+    return (record.has_rows, record.storage_id, record.expected_rows) != found
+
+
+def offsets_are_gone(projection: str, filled: Collection[str]) -> OperatorError:
+    """Return the error of a projection that would apply its events again to these tables."""
+    return mismatch(
+        projection,
+        f"it has applied events before, but its offsets are gone, and {listed(filled)} has rows: "
+        "events would be applied twice",
+        "restore the tables bridge_projection_* together with the read model, or give it an "
+        f"on_reset that empties its tables and {REBUILD}. If it has not written these rows, "
+        + ACCEPT,
+    )
+
+
+def mismatch(projection: str, what: str, hint: str) -> OperatorError:
+    """Return the error of a projection whose tables do not match its offsets."""
+    return OperatorError(f"projection {projection}: {what}", hint, code="projection-offsets")
+
+
+def listed(names: Collection[str]) -> str:
+    """Return the first few of some names, for a message."""
+    more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
+    return ", ".join(sorted(names)[:_MAX_NAMED]) + more
