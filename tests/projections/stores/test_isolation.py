@@ -306,9 +306,11 @@ def test_other_projections_and_other_databases_have_their_own_turn(url, request)
 
 @pytest.mark.parametrize("level", _LEVELS[:2])
 def test_a_worker_without_turns_makes_no_update_get_lost(url, level):
+    run_sql(url, "CREATE VIEW shown AS SELECT n FROM total")  # its reads take no row locks
+
     async def write_back(batch, parallel):
         async with batch(has_peers=True) as tx:
-            found = await tx.scalar(_TOTAL)
+            found = await tx.scalar(text("SELECT n FROM shown"))
             async with parallel(in_turn=False) as beside:
                 await beside.execute(_ADD)
             await tx.execute(text(f"UPDATE total SET n = {found + 10}"))

@@ -40,7 +40,9 @@ def _engine(model: Model, **options: Any) -> AsyncEngine:
     return create_async_engine(async_url(model.url), poolclass=NullPool, **options)
 
 
-def _survives(model: Model, fault: Callable[[AsyncConnection], Awaitable[object]]) -> None:
+def _survives(
+    model: Model, fault: Callable[[AsyncConnection], Awaitable[object]], **options: Any
+) -> None:
     """Cause a fault once, in the handler of an event that has a single attempt."""
     calls = []
 
@@ -51,7 +53,7 @@ def _survives(model: Model, fault: Callable[[AsyncConnection], Awaitable[object]
             if len(calls) == 1:
                 await fault(tx)
 
-    project(handler, SqlStore(model.url), attempts=1)
+    project(handler, SqlStore(model.url), attempts=1, **options)
     assert len(calls) > 1
     assert model.applied() == ALL
 
@@ -90,7 +92,7 @@ def test_a_deadlock(model: Model, style: str) -> None:
             with suppress(DBAPIError):
                 await tx.execute(INSERT, {"n": 99})
 
-    _survives(model, fault)
+    _survives(model, fault, batch_max_records=1)  # only a batch's first event waits
 
 
 def test_a_lock_time_out(model: Model) -> None:
@@ -101,7 +103,7 @@ def test_a_lock_time_out(model: Model) -> None:
             await rival.execute(_LOCK, {"n": 1})
             await tx.execute(_LOCK, {"n": 1})
 
-    _survives(model, fault)
+    _survives(model, fault, batch_max_records=1)
 
 
 @pytest.mark.parametrize("noticed", ["by the handler", "and swallowed", "by the next event"])
@@ -181,17 +183,17 @@ def test_a_frozen_worker_delays_a_takeover_but_cannot_block_it(
 def test_a_serialization_failure_at_the_commit(model: Model) -> None:
     engine = _engine(model, isolation_level="SERIALIZABLE")
 
-    async def skew(tx: AsyncConnection, other: int) -> None:
-        await tx.execute(text("SELECT * FROM taken"))
-        await tx.execute(_LOCK, {"n": other})
+    async def skew(tx: AsyncConnection, read: str, written: str) -> None:
+        await tx.execute(text(f"SELECT * FROM {read}"))
+        await tx.execute(text(f"INSERT INTO {written} VALUES (3)"))
 
     async def work() -> None:
         async with SqlStore(engine) as store, engine.connect() as rival:
             claim = await store.claim(KEY, "id", 0)
             with pytest.raises(BusyError, match=r"committing .*serialize"):  # noqa: PT012
                 async with store.advance(claim, 1, ()) as tx:
-                    await skew(tx, 1)
-                    await skew(rival, 2)
+                    await skew(tx, "taken", "applied")
+                    await skew(rival, "applied", "taken")
                     await rival.commit()
 
     asyncio.run(work())
