@@ -15,6 +15,7 @@ from unittest.mock import patch
 import hypothesis
 import pytest
 
+from bridge.kafka.client.deadline import restore_waits
 from tests.docs.guarantees import named_tests
 from tests.hostile.relays import QUICK_RELAY
 from tests.services import (
@@ -171,6 +172,13 @@ def _defaults_for_guarantees(request: pytest.FixtureRequest) -> Iterator[None]:
     is_named = request.node.nodeid.partition("@")[0] in named_tests()  # "@" and xdist's group
     with patch.dict(QUICK_RELAY, clear=is_named):
         yield
+
+
+@pytest.fixture(autouse=True)
+def _own_waits() -> Iterator[None]:
+    """Undo a request to stop, which would shorten the waits on Kafka of every later test."""
+    yield
+    restore_waits()
 
 
 @pytest.fixture(autouse=True)
