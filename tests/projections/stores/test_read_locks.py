@@ -37,8 +37,8 @@ def url(request):
     return url
 
 
-def side_by_side(handler, new_store):
-    """Let two projections apply ten events each, with a single attempt for an event."""
+def side_by_side(handler, new_store, names=("billed", "placed")):
+    """Let projections apply ten events each, with a single attempt for an event."""
 
     async def work(name):
         store, key = new_store(), PartitionKey(name, TOPIC, 0)
@@ -49,9 +49,9 @@ def side_by_side(handler, new_store):
                 await applier.apply(claim, [new_record(n, 0) for n in ALL[claim.next_offset :]])
 
     async def main():
-        await asyncio.gather(work("billed"), work("placed"))
+        await asyncio.gather(*map(work, names))
 
-    ready = asyncio.Barrier(2)
+    ready = asyncio.Barrier(len(names))
     asyncio.run(main())
 
 
@@ -111,12 +111,10 @@ def test_the_applications_update_is_kept_however_the_row_is_read(url):
 
     for name, read in READS.items():  # noqa: B007 - the handler uses it
         add, added = application(url)
-        project(handler, SqlStore(url), attempts=1)
+        side_by_side(handler, lambda: SqlStore(url), [name.replace(" ", "-")])
         assert (name, added) == (name, [100])
         assert (name, run_sql(url, "SELECT n FROM total WHERE id = 1")) == (name, [(110,)])
         run_sql(url, "UPDATE total SET n = 0")
-        for table in ("offsets", "heads"):
-            run_sql(url, f"DELETE FROM bridge_projection_{table}")
 
 
 def test_a_handler_that_catches_every_error_loses_no_update(url):

@@ -180,7 +180,7 @@ def test_a_frozen_worker_delays_a_takeover_but_cannot_block_it(
 
 
 @pytest.mark.parametrize("model", POSTGRES, indirect=True)
-def test_a_serialization_failure_at_the_commit(model: Model) -> None:
+def test_a_serialization_failure_after_the_handler(model: Model) -> None:
     engine = _engine(model, isolation_level="SERIALIZABLE")
 
     async def skew(tx: AsyncConnection, read: str, written: str) -> None:
@@ -190,7 +190,7 @@ def test_a_serialization_failure_at_the_commit(model: Model) -> None:
     async def work() -> None:
         async with SqlStore(engine) as store, engine.connect() as rival:
             claim = await store.claim(KEY, "id", 0)
-            with pytest.raises(BusyError, match=r"committing .*serialize"):  # noqa: PT012
+            with pytest.raises(BusyError, match="could not serialize"):  # noqa: PT012
                 async with store.advance(claim, 1, ()) as tx:
                     await skew(tx, "taken", "applied")
                     await skew(rival, "applied", "taken")
