@@ -64,7 +64,7 @@ from bridge.projections import MemoryStore, Projection
 async def waits(event, tx):
     await asyncio.Event().wait()
 
-def blocks(event, tx):
+async def blocks(event, tx):
     time.sleep(600)
 
 hanging = Projection("hanging", ["{tag}"], {handler}, MemoryStore(), timeout_s=10)
