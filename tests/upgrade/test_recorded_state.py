@@ -1,4 +1,4 @@
-"""This code resumes from a journal and topics recorded with each release: formats 1 to 6.
+"""This code resumes from a journal and topics recorded with each release: formats 1 to 7.
 
 Event a/1 is from before `init`; a/1 and a/2 are published; parked/1 has no payload and holds
 parked/2; a/3, parked/3 and b/1 wait in the outbox.
@@ -45,7 +45,7 @@ def _restore_topics(bridge, servers, app, version):
             assert producer.flush(30) == 0
 
 
-@pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6])
+@pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6, 7])
 def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(
     tmp_path, kafka, version
 ):

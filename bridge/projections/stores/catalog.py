@@ -15,7 +15,7 @@ from bridge.drivers.written_tables import written_tables
 from bridge.projections.stores.errors import is_transient
 from bridge.projections.stores.writes import bare, schema_of
 
-__all__ = ["count_rows", "have_rows", "not_rolled_back", "resolve", "storage_ids"]
+__all__ = ["count_rows", "have_rows", "look_at", "not_rolled_back", "resolve", "storage_ids"]
 
 _TABLES_PER_QUERY: Final = 200
 
@@ -112,6 +112,14 @@ async def have_rows(connection: AsyncConnection, names: Collection[str]) -> dict
         else:
             found.update(zip(some, map(bool, row), strict=True))
     return found
+
+
+async def look_at(
+    connection: AsyncConnection, names: Collection[str]
+) -> tuple[Mapping[str, str | None], dict[str, bool]]:
+    """Return the results of `storage_ids` and of `have_rows`."""
+    ids = await storage_ids(connection, names)
+    return ids, await have_rows(connection, [name for name in ids if ids[name] is not None])
 
 
 async def count_rows(connection: AsyncConnection, name: str) -> int:

@@ -36,9 +36,9 @@ class HandlerCode(NamedTuple):
         first: Any = inspect.unwrap(next(iter(functions), bool))
         while isinstance(first, partial):
             first = first.func
-        name = f"{first.__module__}:{getattr(first, '__qualname__', type(first).__qualname__)}"
-        seen: set[int] = set()
-        strings = [string for function in functions for string in _strings(function, name, seen)]
+        module = getattr(first, "__module__", None) or ""
+        name = f"{module}:{getattr(first, '__qualname__', type(first).__qualname__)}"
+        strings = list(_strings(functions, module.partition(".")[0]))
         written = (table for string in strings for table in written_tables(string, "mysql"))
         return cls(name, frozenset(filter(_TABLE.fullmatch, (*strings, *written))))
 
@@ -66,18 +66,20 @@ running_handler: Final = ContextVar[HandlerCode | None]("running_handler", defau
 """Set in a worker's task."""
 
 
-def _strings(value: Any, handler: str, seen: set[int]) -> Iterator[str]:
-    """Yield the strings and table names that a value holds, or that a function refers to."""
-    if id(value) in seen:
-        return
-    seen.add(id(value))
-    kind = type(value)  # `isinstance` would evaluate a lazy object
-    if kind is str:
-        yield value
-    elif issubclass(kind, TableClause | TextClause):
-        yield value.name if issubclass(kind, TableClause) else value.text
-    for part in _parts(value, kind, handler.partition(":")[0].partition(".")[0]):
-        yield from _strings(part, handler, seen)
+def _strings(functions: Collection[object], package: str) -> Iterator[str]:
+    """Yield the strings and table names that some functions refer to, however indirectly."""
+    pending: list[Any] = list(functions)
+    seen: set[int] = set()
+    while pending:
+        if id(value := pending.pop()) in seen:
+            continue
+        seen.add(id(value))
+        kind = type(value)  # `isinstance` would evaluate a lazy object
+        if kind is str:
+            yield value
+        elif issubclass(kind, TableClause | TextClause):
+            yield value.name if issubclass(kind, TableClause) else value.text
+        pending += _parts(value, kind, package)
 
 
 def _parts(value: Any, kind: type, package: str) -> Iterator[object]:

@@ -37,8 +37,7 @@ async def require_cleared(
     is_checked = or_(tables.written.c.kind.is_(None), tables.written.c.kind != "drained")
     records = (await tx.execute(select(tables.written).where(is_checked))).all()
     own = {record.table_name for record in records if record.projection in projections}
-    ids = await catalog.storage_ids(tx, {*own, *written})
-    has_rows = await catalog.have_rows(tx, [table for table in ids if ids[table] is not None])
+    ids, has_rows = await catalog.look_at(tx, {*own, *written})
     harmed = [
         record
         for record in records

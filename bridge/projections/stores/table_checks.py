@@ -85,7 +85,7 @@ class TableCheck:
                 "it is retired, so it would apply every event again",
                 f"remove it from your deployment. To bring it back, {REBUILD}",
             )
-        ids, has_rows = await self._look_at(records)
+        ids, has_rows = await catalog.look_at(self._connection, records)
         if records and progress is None:
             await self._start_afresh(records, has_rows, occasion)
             records, has_rows = {}, {}
@@ -93,13 +93,6 @@ class TableCheck:
             has_rows |= await self._judge(changed, occasion)
             records = await self.records()
         return Findings(records, has_rows, bool(lost) and (progress or 0) < lost)
-
-    async def _look_at(
-        self, names: Collection[str]
-    ) -> tuple[Mapping[str, str | None], dict[str, bool]]:
-        ids = await catalog.storage_ids(self._connection, names)
-        readable = [name for name, storage_id in ids.items() if storage_id is not None]
-        return ids, await catalog.have_rows(self._connection, readable)
 
     async def _start_afresh(
         self, records: Mapping[str, Row[Any]], has_rows: Mapping[str, bool], occasion: Occasion
@@ -114,7 +107,7 @@ class TableCheck:
         is_named = written.c.table_name.in_(names)
         await run(update(written).where(*self._is_own, is_named).values(kind=written.c.kind))
         records = await self.records()
-        ids, has_rows = await self._look_at(records.keys() & names)
+        ids, has_rows = await catalog.look_at(self._connection, records.keys() & names)
         emptied = []
         for name, found in has_rows.items():
             record, values = records[name], {"has_rows": found, "storage_id": ids[name]}

@@ -90,11 +90,12 @@ class TableRecord:
             await connection.execute(update(self._written).where(is_own).values(handler=None))
 
     async def require_same_handler(self, projection: str, code: HandlerCode) -> None:
-        """Raise OperatorError if the offsets are those of a handler that names other tables."""
+        """Raise OperatorError if the offsets are those of a handler with other tables."""
         async with self._database.transaction(_CHECKING) as connection:
             writers = await self._other_writers(connection, projection, code, by_name=False)
-            if writers and (own := await catalog.storage_ids(connection, code.tables)):
-                raise _shared_name(projection, writers, own)
+            _, has_rows = await catalog.look_at(connection, code.tables if writers else ())
+        if own := [table for table in has_rows if not has_rows[table]]:  # others may only be read
+            raise _shared_name(projection, writers, own)
 
     @asynccontextmanager
     async def batch(self, projection: str, guarded: Guarded) -> AsyncIterator[AsyncConnection]:
@@ -262,8 +263,7 @@ class TableRecord:
     async def _require_empty(self, projection: str, tables: Collection[str]) -> None:
         """Raise OperatorError if one has rows that no other projection accounts for."""
         async with self._database.transaction(_CHECKING) as connection:
-            ids = await catalog.storage_ids(connection, tables)
-            has_rows = await catalog.have_rows(connection, [t for t in ids if ids[t] is not None])
+            _, has_rows = await catalog.look_at(connection, tables)
             names = self._written.c.table_name  # afterwards: a row and its record commit together
             recorded = set(await connection.scalars(select(names).where(names.in_(tables))))
         if filled := [table for table in has_rows.keys() - recorded if has_rows[table]]:

@@ -15,7 +15,7 @@ from bridge.projections.stores.base import opened
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.store_checks import StoreChecks
 from tests.projections.handlers.test_handlers import TOPIC, new_applier, new_record
-from tests.projections.stores.databases import DATABASES, SERVERS, run_sql, url_of
+from tests.projections.stores.databases import DATABASES, SERVERS, run_sql, sync_engine, url_of
 
 _TAGS, _START = {"orders": [TOPIC]}, {(TOPIC, 0): PartitionStart("id", 0)}
 _CREATE = "CREATE TABLE {} (id integer PRIMARY KEY, n integer)"
@@ -141,6 +141,18 @@ def test_an_application_may_drain_a_table_that_the_handler_only_inserts_into(url
     work(queue, 3, lambda: sql(url, "DELETE FROM sums"), 4)
     sql(url, "DELETE FROM sums", "ALTER TABLE sums ADD COLUMN x integer")
     work(queue)
+
+
+@on_postgres
+def test_a_repack_raises_no_alarm_and_truncate_does(url):
+    log = new(url, running("INSERT INTO sums VALUES (:n, 1)"))
+    work(log, 3)
+    with sync_engine(url).connect() as connection:
+        connection.execution_options(isolation_level="AUTOCOMMIT").execute(text("VACUUM FULL sums"))
+    work(log, 4)
+    sql(url, "TRUNCATE sums")
+    with pytest.raises(OperatorError, match="sums had rows"):
+        work(log)
 
 
 @pytest.mark.parametrize("url", ["sqlite", SERVERS[0]], indirect=True)
@@ -282,6 +294,20 @@ def test_a_copy_that_keeps_the_name_stops_and_a_renamed_handler_does_not(url):
     work(new(url, _Hidden("other").another), 5)  # the same handler has a new table
     work(new(url, counting("other"), name="copy"), 5)
     assert (total(url), total(url, "other")) == (4, 6)
+
+
+@on_sqlite
+def test_a_handler_that_now_names_only_a_table_that_it_reads_goes_on(url):
+    hidden, table = _Hidden("sums"), "other"
+
+    def refactored(event, tx):
+        assert tx.scalar(text(f"SELECT n FROM {table}")) == 7
+        hidden.one(event, tx)
+
+    sql(url, "INSERT INTO other VALUES (1, 7)")
+    work(new(url), 2)
+    work(new(url, refactored), 3)
+    assert total(url) == 3
 
 
 @on_sqlite
