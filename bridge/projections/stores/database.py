@@ -108,6 +108,11 @@ class ReadModelDatabase:
         self.tables = ProjectionTables(schema)
         self.dialect = type(self.dialect)(self.tables, self._engine.dialect)
 
+    def require_migrated(self) -> None:
+        """Raise `outdated`, if it is set."""
+        if self.outdated is not None:
+            raise self.outdated.detached()
+
     async def connect(self) -> None:
         """Prepare for use in this event loop; check the engine if its connections are new."""
         if isinstance(self._engine.pool, StaticPool):  # SQLite in memory has one connection
@@ -298,8 +303,7 @@ class ReadModelDatabase:
 
         There a statement sees the work of the transactions that it has waited for.
         """
-        if self.outdated is not None:
-            raise self.outdated.detached()
+        self.require_migrated()
         level = self._isolation_level if lock_wait_s is None else "READ COMMITTED"
         async with self._connection(level) as connection:
             guard = self.dialect.guard(connection, await _driver(connection), self.max_idle_s)

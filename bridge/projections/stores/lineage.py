@@ -1,6 +1,7 @@
 """What a `SqlStore` knows of a projection beyond its offsets: its past, and its successors."""
 
 from collections.abc import Collection
+from contextlib import AbstractAsyncContextManager
 from typing import Final
 
 from sqlalchemy import delete, exists, select, update
@@ -11,7 +12,6 @@ from bridge.projections.stores.tables import matching
 
 __all__ = ["Lineage", "lock_projection"]
 
-_READING: Final = "reading the tags"
 _LOCK_WAIT_S: Final = 2
 _RETIRE_WAIT_S: Final = 60
 
@@ -28,7 +28,7 @@ class Lineage:
         tags, offsets = self._tags, self._database.tables.offsets
         rows = exists().where(offsets.c.projection == projection)
         is_noted = exists().where(tags.c.projection == projection, tags.c.lost_offsets.is_not(None))
-        async with self._database.transaction(_READING) as connection:
+        async with self._reading() as connection:
             wanted = select(rows, rows.where(offsets.c.next_offset != 0), is_noted)
             has_rows, has_progress, was_asked = (await connection.execute(wanted)).one()
         return not has_rows or not (has_progress or was_asked)
@@ -48,23 +48,26 @@ class Lineage:
         """Set columns of a projection's row, unless they have these values."""
         tags = self._tags
         is_so = select(exists().where(*matching(tags, projection=projection, **values)))
+        async with self._reading() as connection:
+            if await connection.scalar(is_so):
+                return
         async with self._database.locking("storing the tags", _LOCK_WAIT_S) as connection:
-            if not await connection.scalar(is_so):
-                await lock_projection(self._database, connection, projection)
-                change = update(tags).where(tags.c.projection == projection)
-                await connection.execute(change.values(**values))
+            await lock_projection(self._database, connection, projection)
+            await connection.execute(
+                update(tags).where(tags.c.projection == projection).values(**values)
+            )
 
     async def is_known(self, projection: str) -> bool:
         """Return whether a projection has run on this store, or has been retired in it."""
         tables = (self._tags, self._database.tables.offsets)
         wanted = select(*(exists().where(table.c.projection == projection) for table in tables))
-        async with self._database.transaction(_READING) as connection:
+        async with self._reading() as connection:
             return any((await connection.execute(wanted)).one())
 
     async def successors(self, projection: str) -> Collection[str]:
         """Return the projections that replace one."""
         wanted = select(self._tags.c.projection).where(self._tags.c.replaces == projection)
-        async with self._database.transaction(_READING) as connection:
+        async with self._reading() as connection:
             return list(await connection.scalars(wanted))
 
     async def retire(self, projection: str) -> None:
@@ -77,6 +80,10 @@ class Lineage:
                 await connection.execute(delete(table).where(table.c.projection.in_(names)))
             change = update(self._tags).where(self._tags.c.projection == projection)
             await connection.execute(change.values(retired=True, replaces=None))
+
+    def _reading(self) -> AbstractAsyncContextManager[AsyncConnection]:
+        self._database.require_migrated()
+        return self._database.transaction("reading the tags")
 
 
 async def lock_projection(

@@ -63,8 +63,11 @@ class TableCheck:
         rows = await self._connection.execute(select(self._written).where(*self._is_own))
         return {row.table_name: row for row in rows}
 
-    async def run(self, occasion: Occasion) -> Findings:
+    async def run(self, occasion: Occasion | None) -> Findings | None:
         """Bring the record up to date; at READ COMMITTED.
+
+        Args:
+            occasion: None only reads, and returns None if the record is out of date.
 
         Raises:
             OperatorError: the tables do not match the offsets, or the projection is retired.
@@ -86,11 +89,16 @@ class TableCheck:
                 f"remove it from your deployment. To bring it back, {REBUILD}",
             )
         ids, has_rows = await catalog.look_at(self._connection, records)
-        if records and progress is None:
-            await self._start_afresh(records, has_rows, occasion)
-            records, has_rows = {}, {}
-        if changed := [t for t in has_rows if _differs(records[t], ids[t], has_rows[t])]:
-            has_rows |= await self._judge(changed, occasion)
+        changed = [t for t in has_rows if _differs(records[t], ids[t], has_rows[t])]
+        has_lost_offsets = bool(records) and progress is None
+        if has_lost_offsets or changed:
+            if occasion is None:
+                return None
+            if has_lost_offsets:
+                await self._start_afresh(records, has_rows, occasion)
+                has_rows = {}
+            else:
+                has_rows |= await self._judge(changed, occasion)
             records = await self.records()
         return Findings(records, has_rows, bool(lost) and (progress or 0) < lost)
 

@@ -162,12 +162,18 @@ class TableRecord:
 
     async def _check(self, projection: str, occasion: Occasion) -> None:
         state, began_s = self._states[projection], monotonic()
-        async with self._database.locking(_CHECKING, _LOCK_WAIT_S) as connection:
-            check = TableCheck(self._database.tables, connection, projection)
-            state.findings = await check.run(occasion)
-            if occasion == "check" and self._forbidden is not None:
-                schemas = {"", *map(schema_of, state.findings.records)}
-                self._forbidden = await catalog.not_rolled_back(connection, schemas)
+        database, findings = self._database, None
+        database.require_migrated()
+        if self._vendor == "sqlite":  # there `locking` waits for the only writer
+            async with database.transaction(_CHECKING) as connection:
+                findings = await TableCheck(database.tables, connection, projection).run(None)
+        if findings is None:
+            async with database.locking(_CHECKING, _LOCK_WAIT_S) as connection:
+                findings = await TableCheck(database.tables, connection, projection).run(occasion)
+                if findings and occasion == "check" and self._forbidden is not None:
+                    schemas = {"", *map(schema_of, findings.records)}
+                    self._forbidden = await catalog.not_rolled_back(connection, schemas)
+        state.findings = findings or state.findings
         if len(state.findings.records) > _MANY_TABLES:
             state.next_check_s = monotonic() + (monotonic() - began_s) * _PAUSE_FACTOR
 
