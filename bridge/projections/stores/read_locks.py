@@ -33,6 +33,9 @@ _NO_ROWS: Final = "[]"
 _REFUSALS: Final = 2
 """After so many a query runs without its lock. One may come from a change of the table."""
 
+_REPEATS: Final = 3
+"""So often a changed result repeats a batch, because the handler may only ever read its tables."""
+
 
 @dataclass(slots=True)
 class LearnedLocks:
@@ -42,11 +45,13 @@ class LearnedLocks:
         tables: those that a call reads and then writes; True if it changes their existing rows.
         refusals: by a query's shape, how often in a row the server has refused it with a lock.
         unlocked: the shapes that have then run without one.
+        changes: by a query's shape, how often its result has changed within a call.
     """
 
     tables: dict[str, bool] = field(default_factory=dict)
     refusals: Counter[object] = field(default_factory=Counter)
     unlocked: set[object] = field(default_factory=set)
+    changes: Counter[object] = field(default_factory=Counter)
 
 
 @dataclass(slots=True, eq=False)
@@ -74,6 +79,7 @@ class ReadLocks:
         self._take_turn = take_turn
         self._tables_read: set[str] = set()
         self._reads: list[_Read] = []
+        self._results: dict[str, str] = {}  # by statement, since the call's last write
         self._running: _Read | None = None
         self._locking: ReadQuery | None = None
 
@@ -81,6 +87,7 @@ class ReadLocks:
         """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
         self._running = self._locking = None
         if (query := query_of(sql, self._vendor)) is None:
+            self._results.clear()
             if self._tables_read:
                 self._before_write(sql, run)
             return sql
@@ -90,16 +97,26 @@ class ReadLocks:
             self._reads.append(self._running)
         return self._lock(query, (sql, values), run)
 
-    def after(self, cursor: Any) -> None:
-        """Note the result of the statement that has just run."""
+    def after(self, cursor: Any) -> bool:
+        """Note the result of the statement that has just run; return whether to repeat the batch.
+
+        An ORM's `merge` reads a row again, and writes nothing if another has just stored the value
+        that the handler computed from its first read. So only the two results show that update.
+        """
         self._note_success()
         read, self._running = self._running, None
-        if read and read.query.is_repeatable and (rows := _peek(cursor)) is not None:
-            read.rows = _comparable(rows)
+        if not read or not read.query.is_repeatable or (rows := _peek(cursor)) is None:
+            return False
+        read.rows = _comparable(rows)
+        if self._results.setdefault(repr(read.statement), read.rows) == read.rows:
+            return False
+        self._learned.changes[read.query.shape] += 1
+        return self._learned.changes[read.query.shape] <= _REPEATS
 
     def call_ended(self) -> None:
         self._tables_read.clear()
         self._reads.clear()
+        self._results.clear()
 
     def note_refusal(self) -> bool:
         """Note that the server has refused a statement; return whether its lock may be why."""

@@ -115,8 +115,8 @@ class StatementWatch:
 
     def after(self, cursor: Any) -> None:
         """Call this when a statement has succeeded."""
-        if self._locks is not None and not self._is_own_statement:
-            self._locks.after(cursor)
+        if self._locks is not None and not self._is_own_statement and self._locks.after(cursor):
+            self._repeat = self._repeat or RepeatBatchError()
 
     def note_error(self, error: BaseException) -> None:
         """Call this when a statement has failed. The handler may catch the error."""
