@@ -48,6 +48,8 @@ def refuse_overwriting(sender: Any, instance: Any, raw: bool, using: str, **_: o
     if stored is None:
         return
     for field in sender._meta.concrete_fields:
+        if field.name == "lost_offsets":  # a worker that started after the flush has noted them
+            continue
         if field.to_python(field.value_from_object(instance)) != field.value_from_object(stored):
             raise IntegrityError(
                 f"{sender._meta.db_table} already has this row, with another {field.name}. Stop "

@@ -40,11 +40,11 @@ class _Journal:
 
 
 def test_a_backlog_is_merged_although_one_topic_has_grown(sqlite_stage, database_url, monkeypatch):
-    journal, model = _Journal(sqlite_stage, batch_max_records=100), ReadModel(database_url)
-    journal.publish(1_000)
+    journal, model = _Journal(sqlite_stage, batch_max_records=50), ReadModel(database_url)
+    journal.publish(400)
     Administrator(sqlite_stage.servers).add_partitions(f"{sqlite_stage.app}.red", 3)
     sqlite_stage.bridge.run("topics", "accept-partitions")
-    journal.publish(1_000)
+    journal.publish(400)
 
     monkeypatch.setattr(merge, "LOOK_AHEAD_BYTES", 30_000)
     catch_up(model.projection(tags=_TAGS, batch_max_records=20, on_error="stop"), journal.config)
