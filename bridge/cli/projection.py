@@ -96,7 +96,9 @@ def reset(
             topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
             starts = await asyncio.to_thread(topics.starts)
             where = " at their ends, as it has start='now'" if loaded.start == "now" else ""
-            click.echo(f"projection {loaded.name}: {len(starts)} partitions start again{where}")
+            click.echo(
+                f"projection {loaded.name}: {len(starts)} partitions would start again{where}"
+            )
             restarts.append(Restart(loaded, topics.by_tag, starts))
         confirm(yes=yes)
         await reset_together(restarts, config, keep_rows=keep_rows)

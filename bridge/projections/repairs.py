@@ -12,6 +12,7 @@ from bridge.logs import get_logger
 from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
+from bridge.projections.handlers.dispatch import functions_of
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import (
     ClaimLostError,
@@ -28,6 +29,8 @@ from bridge.projections.stores.control import (
     SkippedEvent,
     TagTopics,
 )
+from bridge.projections.stores.handler_code import HandlerCode
+from bridge.projections.stores.reset_checks import Clearing
 from bridge.projections.stores.sql_control import SqlControl
 from bridge.projections.worker.ports import PartitionId
 
@@ -192,7 +195,9 @@ class Repairs:
             return self.control.reset(self._name, topics, starts)
         # Any other handler has to bear repetitions anyway, or gets no event again.
         must_clear = {
-            one.name: one.on_reset is not None
+            one.name: Clearing(
+                one.on_reset is None, HandlerCode.of(functions_of(one.function)).tables
+            )
             for one, _, _ in restarts
             if one.delivery == "exactly_once" and one.start != "now" and not keep_rows
         }

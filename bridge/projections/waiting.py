@@ -44,7 +44,7 @@ _BY_ROW_ID: Final = (
     "; for an outbox table, give the row's `columns.event_id`, or else its `columns.id`"
 )
 _NO_ROW_IDS: Final = (
-    "; the records of this outbox table lack the ids of their rows: name that column in "
+    "; no applied record of this outbox table has had the id of its row: name that column in "
     "`columns.id` and in `columns.headers`, run `bridge init`, and restart relays and workers"
 )
 

@@ -156,13 +156,16 @@ def test_a_dump_in_several_files(dump):
 
 
 @pytest.mark.usefixtures("projected")
-def test_a_dump_with_the_read_model_is_quiet_and_its_rows_may_be_deleted_later(dump):
+def test_a_dump_with_the_read_model_is_quiet_and_its_rows_may_be_deleted_once_accepted(dump):
     file, warning = dump("bridge", "django")
     _flush()
     with transaction.atomic():  # as the fixtures of a TestCase
         assert (warning, _load(file), _load(file)) == ("", "", "")
     Applied.objects.all().delete()
     Total.objects.all().delete()
+    with pytest.raises(OperatorError, match=f"{_APPLIED} had rows after its last batch"):
+        project(apply, DjangoStore())
+    _with(DjangoStore(), lambda store: store.control.record.accept("totals"))
     project(apply, DjangoStore())
     file, warning = dump("bridge")  # an empty table loses nothing
     _flush()

@@ -21,6 +21,7 @@ from bridge.projections.stores.writes import bare
 __all__ = ["HandlerCode", "running_handler"]
 
 _TABLE: Final = re.compile(r"\w{1,64}(\.\w{1,64})?")
+_MAX_ITEMS: Final = 100
 _NAMES_IT: Final = " (names the table)"
 
 
@@ -94,7 +95,9 @@ def _parts(value: Any, kind: type, package: str) -> Iterator[object]:
                 yield from (constant for constant in code.co_consts if constant != value.__doc__)
                 yield from map(value.__globals__.get, code.co_names)
     elif kind is MethodType:
-        yield value.__func__
+        yield from (value.__func__, *getattr(value.__self__, "__dict__", {}).values())
+    elif kind in (tuple, list) and len(value) <= _MAX_ITEMS:
+        yield from value
     elif kind is partial:
         yield from (value.func, *value.args, *value.keywords.values())
     elif issubclass(kind, UpdateBase):

@@ -39,7 +39,12 @@ from bridge.projections.stores.dialects.base import HEAD, LATE, WAITING, chunks
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.flush_marks import require_not_flushed
 from bridge.projections.stores.lineage import Lineage, lock_projection
-from bridge.projections.stores.reset_checks import clear_record, require_cleared
+from bridge.projections.stores.reset_checks import (
+    Clearing,
+    clear_record,
+    filled_by_others,
+    require_cleared,
+)
 from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
 from bridge.projections.stores.table_record import TableRecord
 from bridge.projections.stores.tables import matching
@@ -101,26 +106,27 @@ class SqlControl:
         return self.reset_together({projection: (topics, starts)}, {})
 
     def reset_together(
-        self, plans: Mapping[str, tuple[TagTopics, _Starts]], must_clear: Mapping[str, bool]
+        self, plans: Mapping[str, tuple[TagTopics, _Starts]], must_clear: Mapping[str, Clearing]
     ) -> AbstractAsyncContextManager[AsyncConnection]:
         """Do what `reset` does for several projections, unless that would harm another one.
 
         Args:
-            must_clear: the projections whose rows must be gone at the end of the block, and whether
-                each has an `on_reset`.
+            must_clear: the projections whose rows must be gone at the end of the block.
         """
-        needs_proof: dict[str, bool] = {}
+        clearings = dict(must_clear)
+        others: list[Row[Any]] = []
 
         async def prepare(connection: AsyncConnection) -> None:
             for projection, (topics, starts) in plans.items():
                 has_applied = await self._restart(connection, projection, topics, starts)
-                if projection in must_clear:
-                    needs_proof[projection] = has_applied and not must_clear[projection]
+                if projection in must_clear and not has_applied:
+                    clearings[projection] = must_clear[projection]._replace(needs_proof=False)
+            others[:] = await filled_by_others(connection, self._tables, plans)
 
         async def finish(writes: Writes, tx: AsyncConnection) -> None:
             written = await self.record.uses(writes, tx)
             async with self._database.own_session(tx):
-                await require_cleared(tx, self._tables, plans, written, needs_proof)
+                await require_cleared(tx, self._tables, plans, written, clearings, others)
                 await clear_record(tx, self._tables, plans)
 
         rows = {"projection": next(iter(plans))}

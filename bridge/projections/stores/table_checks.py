@@ -1,8 +1,8 @@
 """Compare the tables that a projection has written to with their record.
 
 An empty table is suspect if it had rows after the last batch. Only then does its storage id count,
-so a restore, a migration or a repack that keeps the rows raises no alarm. Other programs may empty
-a table that the handler only inserts into, such as a queue: no later event depends on its rows.
+so a restore, a migration or a repack that keeps the rows raises no alarm. A table that the handler
+only inserts into, and that others empty beside a running worker, is taken for a queue.
 
 A batch that deletes rows makes `has_rows` unknown in its own transaction. A verdict is reached
 while the record's row is locked, so it sees both that change and the deletion, or neither.
@@ -20,7 +20,7 @@ from bridge.projections.stores.tables import ProjectionTables, matching
 
 __all__ = ["ACCEPT", "REBUILD", "Findings", "TableCheck", "listed", "mismatch", "offsets_are_gone"]
 
-Occasion: TypeAlias = Literal["check", "after batch", "accept"]
+Occasion: TypeAlias = Literal["start", "check", "after batch", "accept"]
 
 REBUILD: Final = "rebuild the read model with `bridge projection reset MODULE:NAME`"
 ACCEPT: Final = "run `bridge projection accept MODULE:NAME`"
@@ -123,9 +123,10 @@ class TableCheck:
                 await self._require_loaded(name, record.expected_rows)
             if record.has_rows and not found and record.kind != "drained":
                 is_same = record.storage_id in (None, ids[name])
+                is_queue = record.kind == "inserted" and occasion == "check"
                 if is_same and occasion == "after batch":
                     pass  # a trigger or a function of the handler's has deleted the rows
-                elif is_same and (occasion == "accept" or record.kind == "inserted"):
+                elif is_same and (occasion == "accept" or is_queue):
                     values["kind"] = "drained"
                 elif occasion != "accept":
                     emptied.append(name)

@@ -61,6 +61,7 @@ class _State:
     schemas: Collection[str] | None = None
     found_empty: set[str] = field(default_factory=set)
     next_check_s: float = 0.0
+    has_started: bool = False
 
 
 class _LookFirstError(Exception):
@@ -79,8 +80,10 @@ class TableRecord:
 
     async def check(self, projection: str) -> None:
         """Raise OperatorError unless a projection may go on from its offsets."""
-        if monotonic() >= self._states[projection].next_check_s:
-            await self._check(projection, "check")
+        state = self._states[projection]
+        if monotonic() >= state.next_check_s:
+            await self._check(projection, "check" if state.has_started else "start")
+            state.has_started = True
 
     async def accept(self, projection: str) -> None:
         """Take the tables as they are for those of the offsets, and any handler for its own."""
@@ -170,7 +173,7 @@ class TableRecord:
         if findings is None:
             async with database.locking(_CHECKING, _LOCK_WAIT_S) as connection:
                 findings = await TableCheck(database.tables, connection, projection).run(occasion)
-                if findings and occasion == "check" and self._forbidden is not None:
+                if findings and occasion in ("start", "check") and self._forbidden is not None:
                     schemas = {"", *map(schema_of, findings.records)}
                     self._forbidden = await catalog.not_rolled_back(connection, schemas)
         state.findings = findings or state.findings

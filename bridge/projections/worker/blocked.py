@@ -25,7 +25,7 @@ def blocked_error(key: PartitionKey, offset: int, name: str, cause: str) -> Bloc
         f"projection {key.projection}: {name} (topic {key.topic}, partition {key.partition}, "
         f"offset {offset}) could not be applied: {cause}",
         f"the projection resumes at {name}, and a running worker keeps trying it: remove the "
-        "cause, or run `bridge projection skip`",
+        "cause, or leave the event out with `bridge projection skip MODULE:NAME`",
         code="projection-handler",
     )
 

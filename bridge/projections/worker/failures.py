@@ -238,7 +238,8 @@ class FailurePolicy:
             f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
             f"{record.partition}, offset {record.offset}) could not be applied: "
             f"{cause_of(failure.error)}",
-            f"the projection resumes at {_name(record)}: {fix}run `bridge projection skip`",
+            f"the projection resumes at {_name(record)}: {fix}run "
+            "`bridge projection skip MODULE:NAME`",
             code="projection-handler",
         )
 

@@ -143,6 +143,20 @@ def test_an_application_may_drain_a_table_that_the_handler_only_inserts_into(url
     work(queue)
 
 
+@on_sqlite
+def test_such_a_table_that_is_emptied_while_no_worker_runs_must_be_accepted(url):
+    insert = running("INSERT INTO sums VALUES (:n, 1)")
+    work(new(url, insert), 3)
+    sql(url, "DELETE FROM sums")
+    with pytest.raises(OperatorError, match="sums had rows"):
+        work(new(url, insert))
+    accept(new(url, insert))
+    work(new(url, insert), 4)
+    sql(url, "DELETE FROM sums")
+    work(new(url, insert), 5)
+    assert total(url) == 1
+
+
 @on_postgres
 def test_a_repack_raises_no_alarm_and_truncate_does(url):
     log = new(url, running("INSERT INTO sums VALUES (:n, 1)"))
@@ -269,17 +283,59 @@ def test_projections_that_share_a_table_are_reset_together(url):
     reset(replace(first, on_reset=running("UPDATE sums SET n = n - 3")))
 
 
+@pytest.mark.parametrize("url", SERVERS[:3:2], indirect=True)
+def test_a_reset_must_not_empty_another_projections_table_by_a_cascade(url):
+    key = "FOREIGN KEY (sum_id) REFERENCES sums (id) ON DELETE CASCADE"
+    sql(url, f"CREATE TABLE child (n integer, sum_id integer, {key})")
+    parent = new(url, on_reset=running("DELETE FROM sums"))
+    work(parent, 1)
+    work(new(url, running("INSERT INTO child VALUES (1, 1)"), name="children"), 3)
+    with pytest.raises(OperatorError, match="leave child without the rows of projection children"):
+        reset(parent)
+    assert total(url, "child") == 3
+
+
+@on_sqlite
+def test_a_reset_must_clear_a_table_that_was_renamed(url):
+    work(new(url), 3)
+    sql(url, "ALTER TABLE sums RENAME TO renamed")
+    with pytest.raises(OperatorError, match="would leave its rows in renamed"):
+        reset(new(url, counting("renamed"), on_reset=running("SELECT 1")))
+    reset(new(url, counting("renamed"), on_reset=running("DELETE FROM renamed")))
+    assert total(url, "renamed") is None
+
+
 class _Hidden:
     """A handler whose code does not show its table."""
 
     def __init__(self, table):
-        self.count = counting(table)
+        self._name = table.encode()
 
     def one(self, event, tx):
-        self.count(event, tx)
+        counting(self._name.decode())(event, tx)
 
     def another(self, event, tx):
-        self.count(event, tx)
+        counting(self._name.decode())(event, tx)
+
+
+class _Counter:
+    def __init__(self, table):
+        self._table = table
+
+    def apply(self, event, tx):
+        counting(self._table)(event, tx)
+
+
+@on_sqlite
+@pytest.mark.parametrize(
+    "handler_of",
+    [lambda table: _Counter(table).apply, lambda t: running(f"INSERT INTO {t} VALUES (:n, 1)")],
+    ids=["class", "factory"],
+)
+def test_a_copy_from_the_same_code_that_keeps_the_name_stops(url, handler_of):
+    work(new(url, handler_of("sums")), 2)
+    with pytest.raises(OperatorError, match="two projections have one name"):
+        work(new(url, handler_of("other")))
 
 
 @on_sqlite
