@@ -97,7 +97,7 @@ class ReadLocks:
             self._reads.append(self._running)
         return self._lock(query, (sql, values), run)
 
-    def after(self, cursor: Any) -> bool:
+    def after(self, cursor: Any, *, may_merge: bool) -> bool:
         """Note the result of the statement that has just run; return whether to repeat the batch.
 
         An ORM's `merge` reads a row again, and writes nothing if another has just stored the value
@@ -108,7 +108,7 @@ class ReadLocks:
         if not read or not read.query.is_repeatable or (rows := _peek(cursor)) is None:
             return False
         read.rows = _comparable(rows)
-        if self._results.setdefault(repr(read.statement), read.rows) == read.rows:
+        if not may_merge or self._results.setdefault(repr(read.statement), read.rows) == read.rows:
             return False
         self._learned.changes[read.query.shape] += 1
         return self._learned.changes[read.query.shape] <= _REPEATS

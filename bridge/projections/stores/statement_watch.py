@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final
 from zlib import crc32
 
-from sqlalchemy import event
+from sqlalchemy import TextClause, event
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.stores.base import causes
@@ -113,9 +113,11 @@ class StatementWatch:
         all_values = [values] if not many else values if isinstance(values, list | tuple) else ()
         return self._in_time(sql, all_values, run)
 
-    def after(self, cursor: Any) -> None:
-        """Call this when a statement has succeeded."""
-        if self._locks is not None and not self._is_own_statement and self._locks.after(cursor):
+    def after(self, cursor: Any, *, may_merge: bool = False) -> None:
+        """Call this when a statement has succeeded; `may_merge` if it may be the ORM's."""
+        if self._locks is None or self._is_own_statement:
+            return
+        if self._locks.after(cursor, may_merge=may_merge):
             self._repeat = self._repeat or RepeatBatchError()
 
     def note_error(self, error: BaseException) -> None:
@@ -174,8 +176,9 @@ class StatementWatch:
     ) -> Any:
         return self.before(sql, values, self._run, many=more[-1]), values
 
-    def _after_cursor_execute(self, _: object, cursor: Any, *__: object) -> None:
-        self.after(cursor)
+    def _after_cursor_execute(self, _: object, cursor: Any, *more: Any) -> None:
+        context = more[-2]
+        self.after(cursor, may_merge=not isinstance(context.invoked_statement, TextClause | None))
 
     def _run(self, sql: str, values: Any) -> Any:
         values = tuple(values) if isinstance(values, list) else values  # a list means many

@@ -162,17 +162,22 @@ def test_two_projections_create_a_missing_row_once(url, write):
     assert run_sql(url, "SELECT n FROM total WHERE id > 100") == [(2,)] * len(ALL)
 
 
-def test_a_merge_that_finds_its_own_value_in_a_new_row_loses_no_update(url):
-    others = iter(["INSERT INTO total VALUES (100, 1)"])
+@pytest.mark.parametrize(
+    ("id_", "other"),
+    [(100, "INSERT INTO total VALUES (100, 1)"), (1, "UPDATE total SET n = 1")],
+    ids=["new", "changed"],
+)
+def test_a_merge_that_finds_its_own_value_loses_no_update(url, id_, other):
+    others = iter([other])
 
     def handler(_event, session: Session):
-        found = session.get(Total, 100)
+        found = getattr(session.get(Total, id_), "n", 0)
         for statement in others:
             run_sql(url, statement)
-        session.merge(Total(id=100, n=(found.n if found else 0) + 1))
+        session.merge(Total(id=id_, n=found + 1))
 
     project(handler, SqlStore(url), attempts=1)
-    assert run_sql(url, "SELECT n FROM total WHERE id = 100") == [(1 + len(ALL),)]
+    assert run_sql(url, f"SELECT n FROM total WHERE id = {id_}") == [(1 + len(ALL),)]
 
 
 def test_only_rows_that_may_be_written_back_are_locked(url):
