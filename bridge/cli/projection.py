@@ -65,7 +65,7 @@ def status(state: CliState, target: str, *, as_json: bool) -> None:
     help="Apply the published events from the journal, in this process, instead of the topics.",
 )
 @click.option(
-    "--keep-rows", is_flag=True, help="Apply the events again to rows that on_reset leaves."
+    "--keep-rows", is_flag=True, help="Take the rows that on_reset leaves for the right ones."
 )
 @pass_state
 def reset(
@@ -80,8 +80,8 @@ def reset(
     """Rebuild a read model from the start.
 
     Clears the offsets, the dedupe state and the dead letters, and calls the projection's on_reset
-    in the same transaction. Running workers start again by themselves. Projections that share a
-    table are reset together.
+    in the same transaction. Running workers then start again. Projections that share a table
+    are reset together.
     """
     from bridge.ops.projection.catch_up import CatchUp
     from bridge.ops.projection.resets import reset_together
@@ -137,10 +137,11 @@ def _rebuild(targets: Sequence[str], config: "Config", *, yes: bool, keep_rows: 
             click.echo(f"projection {loaded.name}: {events} events are applied from the journal")
 
         async def apply(projections: Sequence["Projection"]) -> int:
-            await reset_together([one.restart for one in rebuilds], config, keep_rows=keep_rows)
-            for one in rebuilds:
-                await one.run(line.step)
-            waiting = [await one.store.control.waiting(one.name) for one in projections]
+            restarts = [rebuild.restart for rebuild in rebuilds]
+            await reset_together(restarts, config, keep_rows=keep_rows)
+            for rebuild in rebuilds:
+                await rebuild.run(line.step)
+            waiting = [await loaded.store.control.waiting(loaded.name) for loaded in projections]
             return sum(entity.events for entities in waiting for entity in entities)
 
         confirm(yes=yes)
@@ -203,14 +204,15 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
 
     The event is never applied, until a reset. Who skipped it is recorded.
     """
+    from bridge.projections.hints import command
     from bridge.projections.rebuild_mark import events_left
 
     async def run(loaded: "Projection", repairs: "Repairs") -> None:
         if events_left(await loaded.store.stored(loaded.name)) is not None:
             raise OperatorError(
                 f"projection {loaded.name} has an unfinished rebuild, which cannot skip an event",
-                "correct the handler or set on_error='dead_letter', and run `bridge projection "
-                "reset --from-journal` again",
+                "correct the handler or set on_error='dead_letter', and run "
+                f"{command('reset', loaded.name, '--from-journal')} again",
                 code="command-refused",
             )
         blocked = await repairs.blocking_failures()

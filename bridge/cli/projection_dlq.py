@@ -64,7 +64,8 @@ def retry(
         raise click.UsageError("give either a persistence id or --all")
 
     async def run(loaded: "Projection", repairs: "Repairs") -> None:
-        found = select_entities(await repairs.control.waiting(loaded.name), persistence_id, journal)
+        waiting = await repairs.control.waiting(loaded.name)
+        found = select_entities(loaded.name, waiting, persistence_id, journal)
         if not found:
             click.echo(f"projection {loaded.name} has no dead letters")
         await _retry(repairs, found)
@@ -88,7 +89,8 @@ def discard(
     from bridge.ops.projection.dead_letters import event_name, select_entities
 
     async def run(loaded: "Projection", repairs: "Repairs") -> None:
-        found = select_entities(await repairs.control.waiting(loaded.name), persistence_id, journal)
+        waiting = await repairs.control.waiting(loaded.name)
+        found = select_entities(loaded.name, waiting, persistence_id, journal)
         first = found[0].first
         if len(found) > 1:
             raise ConfigError(f"several journals have {persistence_id!r}", "add --journal NAME")

@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 
 from bridge.errors import ConfigError
+from bridge.projections.hints import note_target
 from bridge.projections.projection import Projection
 
 __all__ = ["load_projection"]
@@ -43,4 +44,5 @@ def load_projection(target: str) -> Projection:
         raise ConfigError(
             f"{module_name} has no projection {name!r}", f"define {name} = Projection(…) in it"
         )
+    note_target(found.name, target)
     return found

@@ -93,14 +93,14 @@ class Repairs:
         restarts = [Restart(self._projection, topics, starts), *others]
         restarts.sort(key=lambda restart: restart.projection.name)  # the order of their locks
         projections = [restart.projection for restart in restarts]
-        resetters = [Deliverer(one, one.on_reset) for one in projections if one.on_reset]
+        resetters = [Deliverer(spec, spec.on_reset) for spec in projections if spec.on_reset]
         for _ in range(_MAX_CONFLICTS):
             try:
                 async with AsyncExitStack() as stack:
-                    for one in projections:
-                        if one.delivery == "at_least_once":
+                    for spec in projections:
+                        if spec.delivery == "at_least_once":
                             await stack.enter_async_context(
-                                locks_of(self._store).no_delivery(one.name)
+                                locks_of(self._store).no_delivery(spec.name)
                             )
                     tx = await stack.enter_async_context(
                         self._resetting(restarts, keep_rows=keep_rows)
@@ -195,13 +195,13 @@ class Repairs:
             return self.control.reset(self._name, topics, starts)
         # Any other handler has to bear repetitions anyway, or gets no event again.
         must_clear = {
-            one.name: Clearing(
-                one.on_reset is None, HandlerCode.of(functions_of(one.function)).tables
+            spec.name: Clearing(
+                spec.on_reset is None, HandlerCode.of(functions_of(spec.function)).tables
             )
-            for one, _, _ in restarts
-            if one.delivery == "exactly_once" and one.start != "now" and not keep_rows
+            for spec, _, _ in restarts
+            if spec.delivery == "exactly_once" and spec.start != "now" and not keep_rows
         }
-        plans = {one.name: (topics, starts) for one, topics, starts in restarts}
+        plans = {spec.name: (topics, starts) for spec, topics, starts in restarts}
         return self.control.reset_together(plans, must_clear)
 
     def _users_error(self, error: Exception) -> BaseException:

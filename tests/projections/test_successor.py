@@ -121,7 +121,9 @@ def test_the_consumer_group_reveals_dropped_offsets_and_the_hints_work(site):
 
     both = [site.define(name, "shared", on_reset=clear) for name in ("totals", "second")]
     catch_up(both[1], config)
-    assert "MODULE:NAME MODULE:NAME" in site.command("reset model:totals", code=6)
+    refusal = site.command("reset model:totals", code=6)
+    assert "with the MODULE:NAME of second too" in refusal
+    assert "`bridge projection retire model:totals second`" in refusal
     site.command("reset model:totals model:second")
     for projection in both:
         catch_up(projection, config)

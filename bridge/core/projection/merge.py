@@ -174,23 +174,23 @@ class Lane:
         """Return how many of a partition's next records may be applied, up to `limit`."""
         if count := self._count(tp, limit):
             return count
-        free = [one for one, _ in self._firsts() if one not in held]
-        if tp not in free or any(self._count(one, 1) for one in free):
+        free = [other for other, _ in self._firsts() if other not in held]
+        if tp not in free or any(self._count(other, 1) for other in free):
             return 0
         if any(map(self.needs, self._backlogs)):
             return 0
 
         # No reading tells more, so event times must. Half of what is in view is their margin.
-        full = (one for one, found in self._backlogs.items() if found.size >= LOOK_AHEAD_BYTES)
-        times = {one: self._backlogs[one].middle.time for one in full}
-        if any(self._count(one, 1, times) for one in free):
+        full = (other for other, found in self._backlogs.items() if found.size >= LOOK_AHEAD_BYTES)
+        times = {other: self._backlogs[other].middle.time for other in full}
+        if any(self._count(other, 1, times) for other in free):
             return self._count(tp, limit, times)
 
         # If every next record waits for another, some numbers repeat, and a record will fail.
-        unblocked = [one for one in free if self._count(one, 1, dict.fromkeys(times, _LATEST))]
-        return int(
-            tp == min(unblocked or free, key=lambda one: self._backlogs[one].records[0].time)
-        )
+        times = dict.fromkeys(times, _LATEST)
+        unblocked = [other for other in free if self._count(other, 1, times)]
+        oldest = min(unblocked or free, key=lambda other: self._backlogs[other].records[0].time)
+        return int(tp == oldest)
 
     def _count(
         self, tp: _Partition, limit: int, times: Mapping[_Partition, bytes] | None = None

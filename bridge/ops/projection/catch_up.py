@@ -7,6 +7,7 @@ from bridge.config import Config
 from bridge.errors import OperatorError
 from bridge.ops.projection.status import error_line, projection_status
 from bridge.ops.projection.topics import SubscribedTopics
+from bridge.projections.hints import command
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.blocked import KEEPS_FAILING
 
@@ -59,8 +60,8 @@ class CatchUp:
                 if error["message"].endswith(KEEPS_FAILING):
                     raise OperatorError(
                         f"projection {self._projection.name}: {line}",
-                        "the read model is incomplete: remove the cause, or run `bridge projection "
-                        "skip`; running workers then go on",
+                        "the read model is incomplete: remove the cause, or run "
+                        f"{command('skip', self._projection.name)}; running workers then go on",
                         code="projection-handler",
                     )
                 if not partition["owner"]:
@@ -69,8 +70,8 @@ class CatchUp:
         if self._abandoned >= _ABANDONED_CHECKS:
             raise OperatorError(
                 f"projection {self._projection.name}: {abandoned}, and has no worker",
-                "the read model is incomplete: correct the handler or run `bridge projection "
-                "skip`, and start the workers",
+                "the read model is incomplete: correct the handler or run "
+                f"{command('skip', self._projection.name)}, and start the workers",
                 code="projection-handler",
             )
         return lag

@@ -7,13 +7,17 @@ from typing import Any
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.ops.text import age, printable
+from bridge.projections.hints import command
 from bridge.projections.stores.control import SkippedEvent, WaitingEntity
 
 __all__ = ["dead_letter_lines", "dead_letters_json", "event_name", "select_entities"]
 
 
 def select_entities(
-    waiting: Sequence[WaitingEntity], persistence_id: str | None, journal: str | None
+    projection: str,
+    waiting: Sequence[WaitingEntity],
+    persistence_id: str | None,
+    journal: str | None,
 ) -> list[WaitingEntity]:
     """Return the entities with this id and journal. Raises ConfigError if an id selects none."""
     found = [
@@ -24,7 +28,8 @@ def select_entities(
     ]
     if persistence_id is not None and not found:
         raise ConfigError(
-            f"entity {persistence_id!r} has no dead letters", "see `bridge projection dlq list`"
+            f"entity {persistence_id!r} has no dead letters",
+            f"see {command('dlq list', projection)}",
         )
     return found
 

@@ -30,6 +30,7 @@ from bridge.ops.context import JournalContext
 from bridge.ops.projection.journal_cut import JournalCut
 from bridge.ops.projection.spool import EventSpool
 from bridge.ops.projection.topics import SubscribedTopics
+from bridge.projections.hints import command
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, new_mark
 from bridge.projections.repairs import Restart
 from bridge.projections.replays import Replays, read_replays
@@ -48,7 +49,6 @@ T = TypeVar("T")
 
 _RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
 _HEADS_AT_ONCE = 1_000
-_AGAIN = "run `bridge projection reset --from-journal` again"
 
 
 @contextmanager
@@ -144,7 +144,8 @@ class Rebuild:
                 raise OperatorError(
                     e.what,
                     "the read model is incomplete, and its workers wait: correct the handler or "
-                    f"set on_error='dead_letter', and {_AGAIN}",
+                    "set on_error='dead_letter', and run "
+                    f"{command('reset', self._name, '--from-journal')} again",
                     code=e.code,
                 ) from e.__cause__
         if claim is None:
@@ -190,7 +191,7 @@ class Rebuild:
     def _taken_over(self) -> OperatorError:
         return OperatorError(
             f"projection {self._name} was reset again, so this rebuild has stopped",
-            "`bridge projection status` shows the progress of the later one",
+            f"{command('status', self._name)} shows the progress of the later one",
             code="command-refused",
         )
 

@@ -19,6 +19,7 @@ from bridge.core.projection.offsets import (
     StoredOffset,
 )
 from bridge.errors import UnavailableError
+from bridge.projections.hints import command
 from bridge.projections.stores.control import StoreControl
 
 __all__ = [
@@ -55,11 +56,11 @@ class HandlerMisuseError(Exception):
 class OutOfOrderError(Exception):
     """An event is no duplicate, and its entity has had its sequence number or a higher one."""
 
-    def __init__(self, last: int) -> None:
+    def __init__(self, projection: str, last: int) -> None:
         super().__init__(
             f"its entity has reached sequence number {last} with other events, so it was created "
-            "again, or this event was overtaken; on_error='dead_letter' keeps the event, and "
-            "`bridge projection dlq retry` then applies it as late"
+            "again, or this event was overtaken. To apply it as late, start the projection with "
+            f"on_error='dead_letter', and run {command('dlq retry', projection, '--all')}"
         )
 
 

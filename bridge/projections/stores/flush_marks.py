@@ -11,6 +11,7 @@ from sqlalchemy import column, exists, inspect, select, table
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.errors import OperatorError
+from bridge.projections.hints import command
 from bridge.projections.stores.tables import ProjectionTables
 
 __all__ = ["require_not_flushed"]
@@ -41,6 +42,6 @@ async def require_not_flushed(
                 "to keep the data, load a dump that includes the app `bridge` with `manage.py "
                 "loaddata`. To start empty, delete the journal's topics, including the internal "
                 "ones, or choose another `app`. To rebuild the read model from the topics as they "
-                "are, run `bridge projection reset`",
+                f"are, run {command('reset', projection)}",
                 code="projection-offsets",
             )

@@ -7,11 +7,13 @@ from sqlalchemy import Row, delete, or_, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.errors import OperatorError
+from bridge.projections.hints import UNKNOWN_TARGET, command
 from bridge.projections.stores import catalog
 from bridge.projections.stores.table_checks import listed
 from bridge.projections.stores.tables import ProjectionTables
+from bridge.projections.stores.writes import Use
 
-__all__ = ["Clearing", "clear_record", "filled_by_others", "require_cleared"]
+__all__ = ["Clearing", "clear_record", "filled_by_others", "require_cleared", "require_unharmed"]
 
 _KEEP: Final = "If the handler may see its events again on these rows, add --keep-rows"
 
@@ -37,57 +39,72 @@ async def filled_by_others(
     return [r for r in others if has_rows.get(r.table_name) and r.has_rows is not False]
 
 
-async def require_cleared(
-    tx: AsyncConnection,
-    tables: ProjectionTables,
-    projections: Collection[str],
-    written: Collection[str],
-    must_clear: Mapping[str, Clearing],
-    others: Collection[Row[Any]],
+async def require_unharmed(
+    tx: AsyncConnection, projections: Collection[str], others: Collection[Row[Any]]
 ) -> None:
-    """Look at the tables after `on_reset`. A table that it has written to may keep rows.
+    """Raise OperatorError if `on_reset` has emptied a table of a projection whose offsets stay.
 
     Args:
         projections: those that are being reset.
-        written: the tables that `on_reset` has written to.
         others: what `filled_by_others` has returned before `on_reset`.
-
-    Raises:
-        OperatorError
     """
-    records = await _records(tx, tables)
-    own = {record.table_name for record in records if record.projection in projections}
-    ids, has_rows = await catalog.look_at(tx, own.union(record.table_name for record in others))
+    _, has_rows = await catalog.look_at(tx, {record.table_name for record in others})
     harmed = [record for record in others if has_rows.get(record.table_name) is False]
     if harmed:
+        first, names = min(projections), {record.projection for record in harmed}
         raise _refusal(
             f"projection {listed(projections)}: a reset would leave "
             f"{listed({record.table_name for record in harmed})} without the rows of projection "
-            f"{listed({record.projection for record in harmed})}, whose offsets stay",
-            "name all of them in one `bridge projection reset MODULE:NAME MODULE:NAME`, or let "
-            "on_reset keep every row that the other one has written to. If that one is out of use, "
-            "first run `bridge projection retire MODULE:NAME OTHER`",
+            f"{listed(names)}, whose offsets stay",
+            f"run this again with the {UNKNOWN_TARGET} of {listed(names)} too, to reset them "
+            f"together. If {min(names)} is out of use, first run "
+            + command("retire", first, min(names)),
         )
-    for projection, (needs_proof, named) in must_clear.items():
-        recorded = {record.table_name for record in records if record.projection == projection}
-        existing = recorded & ids.keys()
-        left = [table for table in existing if has_rows.get(table, True) and table not in written]
-        if len(recorded - existing) > len(set(written) - recorded):  # one may have been renamed
-            unknown = set(named).difference(written, (record.table_name for record in records))
-            _, is_filled = await catalog.look_at(tx, unknown)
-            left += filter(is_filled.__getitem__, is_filled)
-        if left:
-            raise _refusal(
-                f"projection {projection}: a reset would leave its rows in {listed(left)}, so "
-                "events would be applied twice",
-                f"give the projection an on_reset that deletes them, and run this again. {_KEEP}",
-            )
-        if needs_proof and not existing:
-            raise _refusal(
-                f"projection {projection} has applied events, has no on_reset, and its tables are "
-                "not known to be empty, so events could be applied twice",
-                f"give it an on_reset that deletes its rows, and run this again. {_KEEP}",
-            )
+
+
+async def require_cleared(
+    tx: AsyncConnection,
+    tables: ProjectionTables,
+    projection: str,
+    clearing: Clearing,
+    written: Mapping[str, Use],
+) -> None:
+    """Raise OperatorError if `on_reset` may have left some of a projection's work in its tables.
+
+    A table may keep rows that `on_reset` has inserted or updated. If it has only deleted some,
+    nothing shows that they were all of this projection's, and none of another's.
+
+    Args:
+        written: what `on_reset` has done to each table.
+    """
+    records = await _records(tx, tables)
+    recorded = {record.table_name for record in records if record.projection == projection}
+    ids, has_rows = await catalog.look_at(tx, recorded)
+    existing = set(ids)
+    left = [table for table in existing if has_rows.get(table, True) and table not in written]
+    if len(recorded - existing) > len(written.keys() - recorded):  # one may have been renamed
+        unknown = set(clearing.named).difference(written, (r.table_name for r in records))
+        _, is_filled = await catalog.look_at(tx, unknown)
+        left += filter(is_filled.__getitem__, is_filled)
+    if left:
+        raise _refusal(
+            f"projection {projection}: a reset would leave its rows in {listed(left)}, so events "
+            "would be applied twice",
+            f"give the projection an on_reset that deletes them, and run this again. {_KEEP}",
+        )
+    if clearing.needs_proof and not existing:
+        raise _refusal(
+            f"projection {projection} has applied events, has no on_reset, and its tables are "
+            "not known to be empty, so events could be applied twice",
+            f"give it an on_reset that deletes its rows, and run this again. {_KEEP}",
+        )
+    if thinned := [table for table in has_rows if has_rows[table] and written[table] == "deleted"]:
+        raise _refusal(
+            f"projection {projection}: on_reset deletes only some rows of {listed(thinned)}, and "
+            "whose they are is unknown",
+            "if it deletes every row that this projection has written to, and none that another "
+            "one has, run this again with --keep-rows",
+        )
 
 
 async def clear_record(

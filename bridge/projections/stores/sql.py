@@ -25,6 +25,7 @@ from bridge.core.projection.offsets import (
 from bridge.errors import ConfigError, OperatorError
 from bridge.migrations.read_models import roll_back_prepared_batches
 from bridge.projections.handlers.off_loop import call_plain
+from bridge.projections.hints import command
 from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, ClaimLostError
 from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, watch_of
@@ -340,7 +341,8 @@ class SqlStore:
                     f"projection {key.projection}: partition {key.partition} of topic {key.topic} "
                     f"has the stored offset {next_offset}, but its record at offset {seen} was "
                     "applied: the offset was set back, and events would be dropped as duplicates",
-                    "restore the offset, or rebuild the read model with `bridge projection reset`",
+                    "restore the offset, or rebuild the read model with "
+                    + command("reset", key.projection),
                     code="projection-offsets",
                 )
 
@@ -370,8 +372,8 @@ def _require_whole(key: PartitionKey, topic_id: str, next_offset: int) -> None:
             f"projection {key.projection}: a handler or on_reset has committed in the middle of a "
             f"transaction for partition {key.partition} of topic {key.topic}: the read model may "
             f"hold effects of events from offset {next_offset} on, which would be applied again",
-            "remove the commit, which may be in a stored procedure; then run `bridge projection "
-            f"reset`, or undo those effects and remove {COMMITTED_EARLY!r} from the column "
-            "topic_id of bridge_projection_offsets",
+            "remove the commit, which may be in a stored procedure; then run "
+            f"{command('reset', key.projection)}, or undo those effects and remove "
+            f"{COMMITTED_EARLY!r} from the column topic_id of bridge_projection_offsets",
             code="projection-offsets",
         )

@@ -44,6 +44,7 @@ from bridge.projections.stores.reset_checks import (
     clear_record,
     filled_by_others,
     require_cleared,
+    require_unharmed,
 )
 from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
 from bridge.projections.stores.table_record import TableRecord
@@ -126,7 +127,9 @@ class SqlControl:
         async def finish(writes: Writes, tx: AsyncConnection) -> None:
             written = await self.record.uses(writes, tx)
             async with self._database.own_session(tx):
-                await require_cleared(tx, self._tables, plans, written, clearings, others)
+                await require_unharmed(tx, plans, others)
+                for projection, clearing in clearings.items():
+                    await require_cleared(tx, self._tables, projection, clearing, written)
                 await clear_record(tx, self._tables, plans)
 
         rows = {"projection": next(iter(plans))}

@@ -15,15 +15,13 @@ from sqlalchemy import Row, delete, func, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.errors import OperatorError
+from bridge.projections.hints import command
 from bridge.projections.stores import catalog
 from bridge.projections.stores.tables import ProjectionTables, matching
 
-__all__ = ["ACCEPT", "REBUILD", "Findings", "TableCheck", "listed", "mismatch", "offsets_are_gone"]
+__all__ = ["Findings", "TableCheck", "accept", "listed", "mismatch", "offsets_are_gone", "rebuild"]
 
 Occasion: TypeAlias = Literal["start", "check", "after batch", "accept"]
-
-REBUILD: Final = "rebuild the read model with `bridge projection reset MODULE:NAME`"
-ACCEPT: Final = "run `bridge projection accept MODULE:NAME`"
 
 _MAX_NAMED: Final = 10
 
@@ -86,7 +84,7 @@ class TableCheck:
             raise mismatch(
                 self._projection,
                 "it is retired, so it would apply every event again",
-                f"remove it from your deployment. To bring it back, {REBUILD}",
+                f"remove it from your deployment. To bring it back, {rebuild(self._projection)}",
             )
         ids, has_rows = await catalog.look_at(self._connection, records)
         changed = [t for t in has_rows if _differs(records[t], ids[t], has_rows[t])]
@@ -138,7 +136,8 @@ class TableCheck:
                 self._projection,
                 f"{listed(emptied)} had rows after its last batch, but was emptied or created "
                 "again, so the read model lacks the events before its offsets",
-                f"restore the rows, or {REBUILD}. If they were deleted on purpose, {ACCEPT}",
+                f"restore the rows, or {rebuild(self._projection)}. If they were deleted on "
+                f"purpose, {accept(self._projection)}",
             )
         return has_rows
 
@@ -148,8 +147,9 @@ class TableCheck:
                 self._projection,
                 f"its offsets were loaded from a dump in which {name} had {expected} rows, but "
                 f"it has {found}, so the read model lacks events before these offsets",
-                f"load the read model from the same dump with `manage.py loaddata`, or {REBUILD}. "
-                f"If you have left the rows out on purpose, {ACCEPT}",
+                f"load the read model from the same dump with `manage.py loaddata`, or "
+                f"{rebuild(self._projection)}. If you have left the rows out on purpose, "
+                + accept(self._projection),
             )
 
 
@@ -167,14 +167,24 @@ def offsets_are_gone(projection: str, filled: Collection[str]) -> OperatorError:
         f"it has applied events before, but its offsets are gone, and {listed(filled)} has rows: "
         "events would be applied twice",
         "restore the tables bridge_projection_* together with the read model, or give it an "
-        f"on_reset that empties its tables and {REBUILD}. If it has not written these rows, "
-        + ACCEPT,
+        f"on_reset that empties its tables and {rebuild(projection)}. If it has not written these "
+        f"rows, {accept(projection)}",
     )
 
 
 def mismatch(projection: str, what: str, hint: str) -> OperatorError:
     """Return the error of a projection whose tables do not match its offsets."""
     return OperatorError(f"projection {projection}: {what}", hint, code="projection-offsets")
+
+
+def rebuild(projection: str) -> str:
+    """Return the part of a hint that has a read model built again."""
+    return f"rebuild the read model with {command('reset', projection)}"
+
+
+def accept(projection: str) -> str:
+    """Return the part of a hint that has a projection go on with its tables as they are."""
+    return f"run {command('accept', projection)}"
 
 
 def listed(names: Collection[str]) -> str:

@@ -22,14 +22,14 @@ from bridge.projections.stores.database import ReadModelDatabase
 from bridge.projections.stores.handler_code import HandlerCode, running_handler
 from bridge.projections.stores.repeats import RepeatBatchError
 from bridge.projections.stores.table_checks import (
-    ACCEPT,
-    REBUILD,
     Findings,
     Occasion,
     TableCheck,
+    accept,
     listed,
     mismatch,
     offsets_are_gone,
+    rebuild,
 )
 from bridge.projections.stores.tables import matching
 from bridge.projections.stores.writes import Use, Writes, not_transactional, schema_of
@@ -237,7 +237,8 @@ class TableRecord:
         records = await TableCheck(self._database.tables, tx, projection).records()
         first_writes = news.keys() - records.keys()
         if missed := first_writes & await catalog.not_rolled_back(tx, set(map(schema_of, news))):
-            raise not_transactional(min(missed), f"; it has kept a batch's rows, so {REBUILD}")
+            then = f"; it has kept a batch's rows, so {rebuild(projection)}"
+            raise not_transactional(min(missed), then)
         if code is not None and records.keys().isdisjoint(uses):
             if writers := await self._other_writers(tx, projection, code, by_name=True):
                 raise _shared_name(projection, writers, news)
@@ -288,5 +289,6 @@ def _shared_name(
         projection,
         f"its offsets belong to {listed(writers)}, which {handler} has written, but this handler "
         f"uses {listed(own)}: two projections have one name, and would each lack events",
-        f"give this projection a name of its own. If it is that projection with new code, {ACCEPT}",
+        "give this projection a name of its own. If it is that projection with new code, "
+        + accept(projection),
     )

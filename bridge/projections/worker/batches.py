@@ -155,7 +155,8 @@ class BatchBuilder:
             elif last is None:
                 batch.due.append(added)
             else:
-                batch = batch._replace(refused=Refusal(seen.offset, OutOfOrderError(last), added))
+                error = OutOfOrderError(claim.key.projection, last)
+                batch = batch._replace(refused=Refusal(seen.offset, error, added))
                 break
         if dropped:
             self._observer.dropped(dropped)

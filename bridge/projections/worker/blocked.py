@@ -5,6 +5,7 @@ from typing import Final
 
 from bridge.core.projection.offsets import PartitionKey
 from bridge.errors import OperatorError, shortened
+from bridge.projections.hints import command
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure
 from bridge.projections.worker.ports import PartitionId
@@ -25,7 +26,7 @@ def blocked_error(key: PartitionKey, offset: int, name: str, cause: str) -> Bloc
         f"projection {key.projection}: {name} (topic {key.topic}, partition {key.partition}, "
         f"offset {offset}) could not be applied: {cause}",
         f"the projection resumes at {name}, and a running worker keeps trying it: remove the "
-        "cause, or leave the event out with `bridge projection skip MODULE:NAME`",
+        f"cause, or leave the event out for good with {command('skip', key.projection)}",
         code="projection-handler",
     )
 

@@ -8,6 +8,7 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership, StoredOffset
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
+from bridge.projections.hints import command
 from bridge.projections.rebuild_mark import events_left
 from bridge.projections.replays import read_replays
 from bridge.projections.spec import ProjectionSpec
@@ -23,14 +24,14 @@ _MAX_SHORT_LOG_CHECKS = 10
 _NO_TOPICS = {("start:now", 0): PartitionStart("", 0)}
 """Records a first start at which no topic existed. No topic name has a colon."""
 
-_FROM_JOURNAL = "rebuild the read model with `bridge projection reset --from-journal`"
-
 
 class PartitionClaimer:
     """Claims partitions for one projection and validates their stored offsets."""
 
     def __init__(self, projection: ProjectionSpec, topics: TopicAdmin, logs: LogInspector) -> None:
         self._projection = projection
+        self._from_journal = command("reset", projection.name, "--from-journal")
+        self._rebuild = f"rebuild the read model with {self._from_journal}"
         self._store = projection.store
         self._topics = topics
         self._logs = logs
@@ -131,8 +132,8 @@ class PartitionClaimer:
         stored = await self._store.stored(self._projection.name)
         if (left := events_left(stored)) is not None:
             raise BusyError(
-                f"projection {self._projection.name} waits for `bridge projection reset "
-                f"--from-journal`, which has {left} events left",
+                f"projection {self._projection.name} waits for {self._from_journal}, which has "
+                f"{left} events left",
                 "if that command has failed or was killed, run it again",
                 code="projection-rebuilding",
             )
@@ -143,7 +144,7 @@ class PartitionClaimer:
     ) -> PartitionOwnership:
         earliest = self._projection.start == "earliest-available"
         if first and not earliest and log.start > 0:
-            hint = f"{_FROM_JOURNAL}; start='earliest-available' starts at the first record left"
+            hint = f"{self._rebuild}; start='earliest-available' starts at the first record left"
             raise self._records_deleted(tp, 0, log, hint)
         key = PartitionKey(self._projection.name, *tp)
         initial = log.start if earliest else 0
@@ -155,7 +156,7 @@ class PartitionClaimer:
                 tp,
                 claim.next_offset,
                 log,
-                f"the stored offset is left as it is; {_FROM_JOURNAL}, or accept the loss "
+                f"the stored offset is left as it is; {self._rebuild}, or accept the loss "
                 "as the documentation of projections says",
             )
         await self._require_untruncated(tp, claim, log)
@@ -186,7 +187,7 @@ class PartitionClaimer:
             f"projection {self._projection.name}: topic {topic} (id {claim.topic_id}) was deleted "
             f"and recreated (id {found.topic_id}): the stored offset {claim.next_offset} belongs "
             "to records that are gone",
-            f"{_FROM_JOURNAL}, or without the flag from the current topic",
+            f"{self._rebuild}, or without the flag from the current topic",
             code="projection-offsets",
         )
 
@@ -215,6 +216,6 @@ class PartitionClaimer:
         return OperatorError(
             f"projection {self._projection.name}: partition {tp[1]} of topic {tp[0]} has "
             f"lost records below the stored offset {offset}: its log was truncated",
-            f"a broker lost acknowledged records; {_FROM_JOURNAL}",
+            f"a broker lost acknowledged records; {self._rebuild}",
             code="projection-offsets",
         )

@@ -18,6 +18,7 @@ from bridge.logs import get_logger
 from bridge.projections.handlers.calling import HandlerCaller
 from bridge.projections.handlers.causes import cause_of
 from bridge.projections.handlers.time_limit import HandlerTimeoutError
+from bridge.projections.hints import command
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import FormerOwnerError, is_conflict, is_outage, is_transient
 from bridge.projections.stores.control import PartitionFailure
@@ -239,7 +240,7 @@ class FailurePolicy:
             f"{record.partition}, offset {record.offset}) could not be applied: "
             f"{cause_of(failure.error)}",
             f"the projection resumes at {_name(record)}: {fix}run "
-            "`bridge projection skip MODULE:NAME`",
+            + command("skip", self._projection.name),
             code="projection-handler",
         )
 

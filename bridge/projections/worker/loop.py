@@ -16,6 +16,7 @@ from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
+from bridge.projections.hints import command
 from bridge.projections.running import ProjectionHealth
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
@@ -504,7 +505,7 @@ async def require_same_tags(projection: ProjectionSpec, topics: TagTopics) -> No
         raise OperatorError(
             f"projection {projection.name} has offsets for the tags {sorted(stored)}, not "
             f"{sorted(topics)}: events could be applied twice or not at all",
-            "restore the list, rebuild the read model with `bridge projection reset`, or give the "
-            "projection a new name and new tables",
+            f"restore the list, rebuild the read model with {command('reset', projection.name)}, "
+            "or give the projection a new name and new tables",
             code="projection-tags",
         )

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from bridge.errors import OperatorError
 from bridge.projections.handlers.dispatch import functions_of
+from bridge.projections.hints import command
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
 from bridge.projections.stores.handler_code import HandlerCode, running_handler
@@ -51,7 +52,7 @@ class StoreChecks:
                 f"projection {self._name} replaces {replaces}, which has never run in its "
                 "database, so it cannot tell which events that one has applied",
                 "correct the name, or give both the same database and schema. If it has applied "
-                f"none, run `bridge projection retire MODULE:NAME {replaces}`",
+                f"none, run {command('retire', self._name, replaces)}",
                 code="projection-offsets",
             )
         await control.lineage.note(self._name, replaces=replaces)

@@ -283,6 +283,20 @@ def test_projections_that_share_a_table_are_reset_together(url):
     reset(replace(first, on_reset=running("UPDATE sums SET n = n - 3")))
 
 
+@on_sqlite
+@pytest.mark.parametrize("writer", ["totals", "second"])
+def test_a_reset_that_deletes_only_some_rows_must_be_confirmed(url, writer):
+    totals = new(url, on_reset=running("DELETE FROM sums WHERE id = 1"))
+    work(totals, 1)
+    work(new(url, running("INSERT INTO sums VALUES (10 + :n, 1)"), name=writer), 2)
+    before = total(url)
+    with pytest.raises(OperatorError, match=r"(?s)only some rows of sums.*with --keep-rows"):
+        reset(totals)
+    assert total(url) == before
+    reset(totals, keep_rows=True)
+    assert total(url) == before - 1
+
+
 @pytest.mark.parametrize("url", SERVERS[:3:2], indirect=True)
 def test_a_reset_must_not_empty_another_projections_table_by_a_cascade(url):
     key = "FOREIGN KEY (sum_id) REFERENCES sums (id) ON DELETE CASCADE"
