@@ -8,10 +8,12 @@ from contextlib import AbstractContextManager, nullcontext
 
 __all__ = ["append", "no_span", "process", "traced", "untraced"]
 
+_NO_SPAN = nullcontext()
+
 
 def no_span(*_: object) -> AbstractContextManager[None]:
     """Stand in for a hook while tracing is off."""
-    return nullcontext()
+    return _NO_SPAN
 
 
 append: Callable[..., AbstractContextManager[None]] = no_span

@@ -3,7 +3,7 @@
 import math
 import re
 import time
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Awaitable, Callable, Generator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, TypeVar
 
@@ -20,10 +20,10 @@ from bridge.errors import BridgeError, ConfigError, SetupError
 __all__ = [
     "AsyncConnection",
     "Connection",
+    "blocking_wait",
     "connection_error",
     "no_replication",
     "url_options",
-    "wait_blocking",
     "with_defaults",
 ]
 
@@ -109,21 +109,19 @@ class AsyncConnection(psycopg.AsyncConnection[TupleRow]):
         return await super().wait(_limited(gen, self.pgconn, None), *args, **kwargs)
 
 
-def wait_blocking(
-    connection: Any,
-    exchange: Generator[Any, Any, T],
-    check: Callable[[], None],
-    *args: Any,
-    **kwargs: Any,
-) -> T:
-    """Run one exchange of an asyncio connection on this thread, without its event loop.
+def blocking_wait(connection: Any, check: Callable[[], None]) -> Callable[..., Awaitable[Any]]:
+    """Return a `wait` for an asyncio connection that blocks its thread, and needs no event loop.
 
     Args:
         check: called about ten times a second or more; it may raise to end the wait.
     """
     limit_s = None if isinstance(connection, AsyncConnection) else math.inf  # an application's
-    limited = _limited(exchange, connection.pgconn, limit_s, check)
-    return psycopg.Connection.wait(connection, limited, *args, **kwargs)
+
+    async def wait(exchange: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
+        limited = _limited(exchange, connection.pgconn, limit_s, check)
+        return psycopg.Connection.wait(connection, limited, *args, **kwargs)
+
+    return wait
 
 
 def _limited(

@@ -16,6 +16,7 @@ from bridge.core.projection.offsets import (
     PartitionKey,
     PartitionOwnership,
 )
+from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.stores.base import ClaimLostError, OffsetStore
 from bridge.projections.stores.control import StoreControl
 
@@ -312,7 +313,7 @@ class OffsetStoreContract:
 
             async def put(*, fail: bool) -> None:
                 async with one.store.advance(claim, 1, ()) as tx:
-                    await one.store.call_plain(tx, lambda plain: subject.put_plain(plain, "at", 1))
+                    await call_plain(tx, lambda plain: subject.put_plain(plain, "at", 1))
                     if fail:
                         raise ZeroDivisionError
 

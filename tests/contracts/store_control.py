@@ -9,6 +9,7 @@ import pytest
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.envelope.inbound import Event
+from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.stores.base import ClaimLostError, ConflictError, is_conflict
 from bridge.projections.stores.control import (
     DeadLetter,
@@ -184,7 +185,7 @@ class StoreControlContract:
             first = await first_letter(one)
             with suppress(ZeroDivisionError):
                 async with one.control.take("totals", first) as tx:
-                    await one.store.call_plain(tx, lambda plain: subject.put_plain(plain, "at", 1))
+                    await call_plain(tx, lambda plain: subject.put_plain(plain, "at", 1))
                     raise ZeroDivisionError
             await one.control.set_error("totals", first, "ZeroDivisionError")
             assert await first_letter(one) == replace(first, error="ZeroDivisionError")
@@ -262,7 +263,7 @@ class StoreControlContract:
             first = await first_letter(one)
             starts = {("shop.orders", p): PartitionStart("id-2", 7 * p) for p in (0, 1)}
             async with other.control.reset("totals", TAGS, starts) as tx:
-                await other.store.call_plain(tx, lambda plain: subject.put_plain(plain, "reset", 1))
+                await call_plain(tx, lambda plain: subject.put_plain(plain, "reset", 1))
             assert await subject.rows() == {"reset": 1}
             stored = await one.store.stored("totals")
             assert {tp: (s.topic_id, s.next_offset) for tp, s in stored.items()} == starts

@@ -76,9 +76,6 @@ class StoreLink:
 
         return self._transaction(self._store.advance(claim, to, seen), check)
 
-    async def call_plain(self, tx: Any, function: Callable[[Any], object]) -> None:
-        await self._store.call_plain(tx, function)
-
     def is_gone(self, error: BaseException) -> bool:
         return isinstance(error, UnavailableError)
 

@@ -38,7 +38,6 @@ class HandlerCaller:
         self, handler: _Handler, store: OffsetStore[Any], *, wraps_plain: bool = False
     ) -> None:
         self._handler = handler
-        self._store = store
         self._host = store if isinstance(store, HandlerHost) else None
         self._is_async = is_kind(handler, inspect.iscoroutinefunction)
         self._wraps_async = is_async(handler)
@@ -73,7 +72,12 @@ class HandlerCaller:
             return
         token = stays_in_loop.set(self._needs_loop)
         try:
-            await self._call(event, tx)
+            if self._wraps_plain or self._wraps_async:
+                result = self._handler(event, tx)
+            else:
+                result = await call_plain(tx, partial(self._call_plain, event, tx))
+            if result is not None:
+                await finish(result)
         except RuntimeError as e:
             if self._needs_loop or not str(e).startswith(_NO_LOOP):
                 raise
@@ -83,31 +87,16 @@ class HandlerCaller:
         finally:
             stays_in_loop.reset(token)
 
-    async def _call(self, event: Event, tx: Any) -> None:
-        if self._wraps_plain:
-            await self._handler(event, tx)
-            return
-        if self._wraps_async:
-            await finish(self._handler(event, tx))
-            return
-        results: list[object] = []
-
-        def call(plain: Any) -> None:
-            if plain is tx:
-                results.append(self._handler(event, tx))
-            elif self._returned_awaitable:
-                proxy = _ConnectionProxy(plain)
-                results.append(self._handler(event, proxy))
-                proxy.bridge_target = tx
-            else:
-                results.append(self._call_plain(event, plain))
-
-        await self._store.call_plain(tx, call)
-        await finish(results[0])
-
-    def _call_plain(self, event: Event, plain: Any) -> object:
+    def _call_plain(self, event: Event, tx: Any, plain: Any) -> object:
+        if plain is tx:
+            return self._handler(event, tx)
+        if self._returned_awaitable:
+            proxy = _ConnectionProxy(plain)
+            result = self._handler(event, proxy)
+            proxy.bridge_target = tx
+            return result
         result = self._handler(event, plain)
-        if not inspect.isawaitable(result):
+        if result is None or not inspect.isawaitable(result):
             return result
         _abandon(result)
         self._returned_awaitable = True

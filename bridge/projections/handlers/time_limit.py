@@ -82,12 +82,12 @@ class CallTimer:
     def end(self, *, failed: bool) -> None:
         """Stop the clock. Raises HandlerTimeoutError if the call has failed by running out."""
         self.event, self._is_calling = None, False
-        if is_off_loop():
-            if self._why_cancelled:
-                raise HandlerTimeoutError(self._why_cancelled)
+        if not (why := self._why_cancelled):
             return
-        why, self._why_cancelled = self._why_cancelled, ""
-        if why and self._task is not None and self._task.uncancel() == 0 and failed:
+        if is_off_loop():
+            raise HandlerTimeoutError(why)
+        self._why_cancelled = ""
+        if self._task is not None and self._task.uncancel() == 0 and failed:
             raise HandlerTimeoutError(why)
 
     async def _cancel_after(self, until_ended: Callable[[], Awaitable[str]]) -> None:

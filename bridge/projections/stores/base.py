@@ -184,9 +184,6 @@ class OffsetStore(Protocol[Tx_co]):
             ClaimLostError: the claim is no longer valid; raised at the latest when the block exits.
         """
 
-    async def call_plain(self, tx: Any, function: Callable[[Any], object]) -> None:
-        """Call `function` with the synchronous form of the transaction."""
-
     def is_gone(self, error: BaseException) -> bool:
         """Return whether an exception from a handler means that the connection is broken."""
 

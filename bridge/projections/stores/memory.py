@@ -31,7 +31,6 @@ from bridge.core.projection.offsets import (
     eviction_offset,
 )
 from bridge.envelope.inbound import Event
-from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.replays import ResetPlan, plan_reset, without_replays
 from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, row_key
@@ -264,11 +263,6 @@ class MemoryStore:
         for (name, topic, entity, *_), seen in (self._heads | self._late).items():
             if name == projection:
                 yield topic, entity, seen.sequence_nr
-
-    async def call_plain(
-        self, tx: dict[Any, Any], function: Callable[[dict[Any, Any]], object]
-    ) -> None:
-        await call_plain(tx, function)
 
     def is_gone(self, error: BaseException) -> bool:  # noqa: ARG002 - there is no connection
         return False

@@ -2,13 +2,13 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from copy import copy
 from functools import cached_property, partial
 from typing import Any, Literal, Self, get_args
 
-from sqlalchemy import URL, Connection, StaticPool, Update, bindparam, delete, select, update
+from sqlalchemy import URL, StaticPool, Update, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.digests import UNKNOWN
@@ -24,7 +24,6 @@ from bridge.core.projection.offsets import (
 )
 from bridge.errors import ConfigError, OperatorError
 from bridge.migrations.read_models import roll_back_prepared_batches
-from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.hints import command
 from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, ClaimLostError
@@ -247,11 +246,6 @@ class SqlStore:
     async def until_ended(self, tx: AsyncConnection) -> str:
         """Wait until the server has ended the transaction of a hung call, and return the reason."""
         return await self._database.until_ended(tx)
-
-    async def call_plain(
-        self, tx: AsyncConnection, function: Callable[[Connection], object]
-    ) -> None:
-        await call_plain(tx, function)
 
     def is_gone(self, error: BaseException) -> bool:
         return is_gone(error)

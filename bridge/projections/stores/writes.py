@@ -49,6 +49,7 @@ class Writes:
         self._forbidden = forbidden
         self._uses: dict[str, Use] = {}
         self._sources: set[str] = set()
+        self._noted: set[str] = set()
 
     @property
     def uses(self) -> dict[str, Use]:
@@ -60,9 +61,14 @@ class Writes:
 
     def note(self, sql: str) -> None:
         """Take a statement before it runs. Raises SetupError."""
-        parse = _parse if len(sql) > _LONGEST_CACHED else _parse_cached
+        if sql in self._noted:
+            return
+        is_short = len(sql) <= _LONGEST_CACHED
+        parse = _parse_cached if is_short else _parse
         tables, use, sources, removes, enters = parse(sql, self._vendor)
-        self.entered = enters or self.entered
+        if enters:  # the same names now mean other tables
+            self.entered = enters
+            self._noted.clear()
         self.removes |= removes
         self._sources |= sources
         for name in tables:
@@ -71,6 +77,8 @@ class Writes:
                 self.refusal = not_transactional(table)
                 raise self.refusal
             self._uses[table] = max(use, self._uses.get(table, use))
+        if is_short:
+            self._noted.add(sql)
 
 
 def not_transactional(table: str, then: str = "") -> SetupError:
