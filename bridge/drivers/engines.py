@@ -73,7 +73,13 @@ def _connect_mysql(dialect: Dialect, _: object, __: object, options: dict[str, A
 
 
 def _prepare_asyncmy(_: Dialect, __: object, ___: object, options: dict[str, Any]) -> None:
+    from bridge.drivers import asyncmy  # noqa: PLC0415 - an extra
+
     mysql.encode_password(options)
+    # A journal's URL may have this option of PyMySQL.
+    is_disabled = str(options.pop("ssl_disabled", "")).lower() in ("true", "1")
+    if not (is_disabled or {"ssl", "unix_socket", "read_default_file"} & options.keys()):
+        options["async_creator_fn"] = asyncmy.connect_preferring_tls
 
 
 def connection_error(error: Any, what: str, *, reached: bool) -> BridgeError | None:

@@ -1,9 +1,13 @@
 """Connections to a MariaDB that has TLS and passwords."""
 
+import asyncio
+
 import pytest
 
 from bridge.drivers import failures
+from bridge.errors import SetupError
 from bridge.journals.mysql.db.session import connect
+from bridge.projections import SqlStore
 from tests.drivers.probes import (
     BAD_URL,
     CONNECTED,
@@ -106,3 +110,13 @@ def test_a_handshake_has_a_timeout(probe, silent_server, monkeypatch):
 def test_a_statement_may_take_longer_than_the_handshake(url):
     with connect(url(options="connect_timeout=3"), "test") as session:
         assert session.value("SELECT SLEEP(3.5)") == 0
+
+
+def test_a_read_model_uses_tls_if_the_server_offers_it(url):
+    async def open_store(options):
+        async with SqlStore(url(options=options)):
+            pass
+
+    asyncio.run(open_store(""))  # the user requires it
+    with pytest.raises(SetupError, match="denied"):
+        asyncio.run(open_store("ssl_disabled=true"))

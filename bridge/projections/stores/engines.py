@@ -43,10 +43,7 @@ def engine_or_url(database: object) -> AsyncEngine | URL:
             "create_async_engine; a handler that is a plain function still gets a sync Connection",
         )
     url = sqlalchemy_url(database, "the URL of the read model")
-    url = url.set(drivername=_ASYNC_DRIVERS.get(url.drivername, url.drivername))
-    # A journal's URL may have this option of PyMySQL. asyncmy uses TLS only if it is given a file.
-    is_plain = str(url.query.get("ssl_disabled")).lower() in ("true", "1")
-    return url.difference_update_query(["ssl_disabled"]) if is_plain else url
+    return url.set(drivername=_ASYNC_DRIVERS.get(url.drivername, url.drivername))
 
 
 def new_engine(url: URL) -> AsyncEngine:
