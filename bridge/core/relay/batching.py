@@ -164,6 +164,15 @@ class BatchStep(NamedTuple, Generic[R]):
     heads: Mapping[str, PublishedHead] | None = None
 
     @property
+    def without_topic(self) -> int:
+        """How many rows it reads from the journal that go to no topic."""
+        if self.parking and self.parking.released:
+            return 0
+        if isinstance(self.row, EncodedBlock):
+            return self.row.targets.count(())
+        return int(self.row is not None and not self.row.records)
+
+    @property
     def position(self) -> Position:
         """The position after the step; computed on demand, as few steps become a cursor."""
         if self.end is not None:

@@ -564,13 +564,15 @@ class RelayMachine(Generic[R]):
     def _published(self, effect: Publish[R], outcome: Published, now_ms: float) -> None:
         if not 0 < outcome.steps <= len(effect.batch.steps):
             raise IllegalOutcomeError(f"{outcome.steps} steps of {len(effect.batch.steps)}")
-        self.accumulator.committed(effect.batch.steps[: outcome.steps], throttled=outcome.throttled)
+        committed = effect.batch.steps[: outcome.steps]
+        self.accumulator.committed(committed, throttled=outcome.throttled)
         self.accumulator.put_back(effect.batch.steps[outcome.steps :])
         identity = self._held_cursor().identity  # the witness may have been renewed meanwhile
         self.cursor = replace(outcome.cursor, identity=identity)
         self._committed_identity = outcome.cursor.identity
         rows = outcome.cursor.rows - effect.cursor.rows
         self.stats.committed(rows)
+        self.stats.without_topic += sum(step.without_topic for step in committed)
         self._published_since_renewal |= rows > 0
         passed = not rows and self._passes_other_writes(effect.cursor, outcome.cursor)
         self._passed_since_renewal |= passed

@@ -66,10 +66,12 @@ class RelayStats:
     """Running totals of one state machine.
 
     Attributes:
+        without_topic: those of the rows that went to no topic, such as for lack of a tag.
         stalled: why reading the journal cannot continue; None if it can.
     """
 
     rows: int = 0
+    without_topic: int = 0
     transactions: int = 0
     failures: int = 0
     fenced: int = 0

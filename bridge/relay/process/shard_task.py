@@ -47,8 +47,8 @@ class ShardTask:
 
     @property
     def rows(self) -> int:
-        """The rows that it has committed."""
-        return self._driver.rows
+        """The rows that it has published or parked."""
+        return self._driver.sent_rows
 
     @property
     def published(self) -> bool:

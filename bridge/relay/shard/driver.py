@@ -149,6 +149,11 @@ class RelayDriver:
         """Rows committed so far."""
         return self._machine.stats.rows
 
+    @property
+    def sent_rows(self) -> int:
+        """Those of the rows that were published or parked."""
+        return self.rows - self._machine.stats.without_topic
+
     def run(self) -> None:
         """Relay until stopped or caught up.
 

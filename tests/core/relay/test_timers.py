@@ -214,3 +214,10 @@ def test_a_smaller_producer_reads_the_same_rows_again() -> None:
     assert harness.stopped().error is None
     assert harness.sent == ["e/1"]
     assert harness.machine.stats.rows == 1
+
+
+def test_a_row_without_a_topic_is_counted_apart() -> None:
+    harness = Harness(until_caught_up=True).start()
+    harness.read(page(row(1), row(2)._replace(records=(), partitions=()), drained=True))
+    harness.publish()
+    assert (harness.machine.stats.rows, harness.machine.stats.without_topic) == (2, 1)
