@@ -15,11 +15,13 @@ class JournalTraits(NamedTuple):
         is_writers: `bridge.writer` fills it, so JSON's ``null`` is an `Event.tombstone`.
         is_outbox: bridge numbers its events.
         id_header: the header that has a row's id, if the records have one.
+        source: that of its events.
     """
 
     is_writers: bool = False
     is_outbox: bool = False
     id_header: str = ""
+    source: str = ""
 
 
 class _Route(NamedTuple):

@@ -6,20 +6,22 @@ batch, expires with the heads, and is emptied by a reset. The entries' keys begi
 UTF-8 lacks, so none is an entity's.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from hashlib import blake2b
 from typing import Final
 
-from bridge.core.projection.offsets import EntityKey, IncomingEvent
+from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionOwnership
 from bridge.envelope.inbound import Event
 from bridge.envelope.subscription import JournalTraits
 
-__all__ = ["OUTBOX_MARKS", "WITH_IDS", "has_reached", "row_entries", "row_key"]
+__all__ = ["OUTBOX_MARKS", "earlier_mark", "has_reached", "lacks_ids", "row_entries", "row_key"]
 
 _PREFIX: Final = b"\xff"
 
-WITH_IDS, _WITHOUT_IDS = OUTBOX_MARKS = (_PREFIX + b"ids", _PREFIX + b"no ids")
+OUTBOX_MARKS: Final = (_PREFIX + b"ids", _PREFIX + b"no ids", _PREFIX + b"earlier")
 """Say that a topic's events come from an outbox table, and whether they carry their rows' ids."""
+
+_WITH_IDS, _WITHOUT_IDS, _EARLIER = OUTBOX_MARKS
 
 _UUID_LENGTHS: Final = (32, 36)
 
@@ -43,11 +45,24 @@ def row_entries(events: Sequence[Event], journal: JournalTraits) -> list[Incomin
         if row_id := event.metadata.get(journal.id_header):
             key = EntityKey(event.source, row_key(event.persistence_id.encode(), row_id))
             entries.append(IncomingEvent(key, event.sequence_nr, True, event.offset))
-        marks[event.source, WITH_IDS if row_id else _WITHOUT_IDS] = event
+        marks[event.source, _WITH_IDS if row_id else _WITHOUT_IDS] = event
     # Each partition has a mark of its own, so that no batch waits for another's lock on it.
     for mark, last in marks.items():
         entries.append(IncomingEvent(EntityKey(*mark), last.partition, True, last.offset))
     return entries
+
+
+def earlier_mark(claim: PartitionOwnership, journal: JournalTraits) -> IncomingEvent | None:
+    """Return the mark for an outbox table's events that an earlier release may have applied."""
+    if not journal.is_outbox or claim.next_offset == 0:
+        return None
+    key = EntityKey(journal.source, _EARLIER)
+    return IncomingEvent(key, claim.key.partition, True, claim.next_offset - 1)
+
+
+def lacks_ids(marks: Container[bytes]) -> bool:
+    """Return whether records were applied, and none has had the id of its row."""
+    return _WITHOUT_IDS in marks and _WITH_IDS not in marks
 
 
 def has_reached(head: int | None, wanted: int | str) -> bool:

@@ -19,7 +19,7 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from bridge.errors import ConfigError, shortened
 from bridge.logs import get_logger
-from bridge.projections.row_ids import OUTBOX_MARKS, WITH_IDS, has_reached, row_key
+from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, lacks_ids, row_key
 from bridge.projections.shared_poll import Poll, SharedPoll, Waiter
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OffsetStore, opened
@@ -171,7 +171,7 @@ async def _applied(
             reached = await reader.reached(projection, ids, tags, source, rows)
             if reached.keys() & OUTBOX_MARKS:
                 for waiter in group:
-                    waiter.remark = _BY_ROW_ID if WITH_IDS in reached else _NO_ROW_IDS
+                    waiter.remark = _NO_ROW_IDS if lacks_ids(reached) else _BY_ROW_ID
             applied += [
                 waiter
                 for waiter in group

@@ -17,7 +17,7 @@ from bridge.testing import make_events
 from bridge.writer import Event
 from tests.integration.outbox_stage import OutboxStage
 from tests.projections.shop import catch_up
-from tests.projections.stores.databases import SERVERS, url_of
+from tests.projections.stores.databases import SERVERS, run_sql, url_of
 
 _COLUMNS = {"id": "id", "persistence_id": "k", "tags": "orders", "payload": "payload"}
 
@@ -52,8 +52,10 @@ def test_only_the_id_of_an_applied_row_counts(request, kind):
 def test_a_wait_ends_when_its_row_is_applied(tmp_path, database_url, kafka, app, ordering):
     stage = OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
     stage.sql("CREATE TABLE outbox (id bigint PRIMARY KEY, k text, payload jsonb)")
-    worker = Projection("orders", ["orders"], lambda *_: None, SqlStore(database_url))
-    elsewhere = replace(worker, store=SqlStore(database_url))
+    worker = Projection(
+        "orders", ["orders"], lambda *_: None, SqlStore(database_url, schema="public")
+    )
+    elsewhere = replace(worker, store=SqlStore(database_url, schema="public"))
 
     def install(**more):
         stage.configure(layout="custom", table="outbox", ordering=ordering, columns=_COLUMNS | more)
@@ -69,6 +71,10 @@ def test_a_wait_ends_when_its_row_is_applied(tmp_path, database_url, kafka, app,
         apply(20)
         with pytest.raises(TimeoutError, match=r"columns\.headers"):
             elsewhere.wait_for_sync("anna", 1, timeout=2)
+        run_sql(database_url, "DELETE FROM bridge_projection_late")  # as in an earlier release
+        catch_up(worker, load_config(stage.bridge.config, {}))
+        with pytest.raises(TimeoutError):
+            elsewhere.wait_for_sync("anna", 1, timeout=0.5)
         install(headers=["id"])
     apply(7)
     elsewhere.wait_for_sync("anna", 7, timeout=30)

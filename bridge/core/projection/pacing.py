@@ -11,6 +11,9 @@ TARGET_S = 0.5
 batch's work is lost if that takes too long.
 """
 
+_HELD_BATCHES = 100
+"""After `BatchSizer.hold`, so that few batches are repeated for being too large."""
+
 _WAVES = 4
 """A batch ends with its slowest call, and an entity's events run one after the other."""
 
@@ -26,11 +29,18 @@ class BatchSizer:
         self._max_events = max_events
         self._min_events = min(max_events, 1 if concurrency == 1 else concurrency * _WAVES)
         self.events = self._min_events
+        self._held = 0
+
+    def hold(self) -> None:
+        """Keep the size from growing for a while."""
+        self._held = _HELD_BATCHES
 
     def took(self, events: int, seconds: float) -> None:
         """Adjust the size after a batch of `events` that took `seconds`."""
         if seconds > TARGET_S:
             self.events = max(self._min_events, min(self.events, int(events * TARGET_S / seconds)))
+        elif self._held:
+            self._held -= 1
         elif events >= self.events:
             self.events = min(self._max_events, self.events * 2)
 

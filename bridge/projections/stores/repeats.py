@@ -1,6 +1,6 @@
-"""The reasons to roll a batch back and apply it again at once. Neither is a failure."""
+"""The reasons to roll a batch back and apply it again at once. None is a failure."""
 
-__all__ = ["GiveWayError", "RepeatBatchError"]
+__all__ = ["GiveWayError", "RepeatBatchError", "SmallerBatchesError"]
 
 
 class RepeatBatchError(Exception):
@@ -17,3 +17,13 @@ class GiveWayError(RepeatBatchError):
     def __init__(self, calls: int) -> None:
         super().__init__()
         self.calls = calls
+
+
+class SmallerBatchesError(GiveWayError):
+    """A call cannot run without the right to wait, and later ones are likely to be the same.
+
+    A batch of one event never raises it.
+    """
+
+    def __init__(self, calls: int = 1) -> None:
+        super().__init__(calls)

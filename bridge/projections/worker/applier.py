@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 
 from bridge.clock import wall_clock_ms
@@ -20,7 +20,7 @@ from bridge.projections.handlers.delivery import (
     HandlerFailedError,
 )
 from bridge.projections.handlers.time_limit import slow_s
-from bridge.projections.row_ids import row_entries
+from bridge.projections.row_ids import earlier_mark, row_entries
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import (
     ClaimLostError,
@@ -30,7 +30,7 @@ from bridge.projections.stores.base import (
     locks_of,
 )
 from bridge.projections.stores.control import DeadLetter
-from bridge.projections.stores.repeats import GiveWayError, RepeatBatchError
+from bridge.projections.stores.repeats import GiveWayError, RepeatBatchError, SmallerBatchesError
 from bridge.projections.worker.batches import (
     BatchBuilder,
     BatchItem,
@@ -152,6 +152,14 @@ class Applier:
         retries.found_at(claim.next_offset)
         if retries.overtime and not retries.error:  # after a rebalance; find out at once
             retries.resume_s = 0.0
+
+    async def mark_outbox(self, claim: PartitionOwnership) -> None:
+        """Keep `wait_for` from taking a row's id for a number, even before the first batch."""
+        mark = earlier_mark(claim, self._subscription.traits_of(claim.key.topic))
+        if mark is not None:
+            with suppress(ClaimLostError):  # the new owner does it
+                async with self._store.advance(claim, claim.next_offset, [mark]):
+                    pass
 
     def block_in(self, key: PartitionKey) -> BridgeError | None:
         """Return the error of an event that has used up its attempts, with its exception."""
@@ -316,6 +324,8 @@ class Applier:
             is_known = 0 < e.calls < len(batch.due)
             size = _record_index(chunk, batch, e.calls) if is_known else max(1, len(chunk) // 2)
             self._failures.retries[claim.key].next_size = self._sizer.events = size
+            if isinstance(e, SmallerBatchesError):
+                self._sizer.hold()
             return _Progress(claim)
         except (RepeatBatchError, BatchInterruptedError):
             return _Progress(claim)

@@ -91,7 +91,8 @@ def journal_traits(config: Config) -> dict[str, JournalTraits]:
     for name, journal in config.journals.items():
         layout = journal.effective_layout
         header = header_name(reference(layout.identity).header) if layout.identity else ""
-        traits[name] = JournalTraits(layout.is_own, layout.sequence_nr is None, header)
+        is_outbox = layout.sequence_nr is None
+        traits[name] = JournalTraits(layout.is_own, is_outbox, header, config.source_of(name))
     return traits
 
 

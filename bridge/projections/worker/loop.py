@@ -377,6 +377,7 @@ class Worker:
             claims = await self._claimer.take(wanted)
             await self._register()  # after the claims, which a later reset invalidates
             for tp, claim in claims.items():
+                await self._applier.mark_outbox(claim)
                 if assignment != self._assignment:
                     return  # a rebalance has invalidated these claims
                 if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
