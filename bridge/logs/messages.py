@@ -127,7 +127,6 @@ MESSAGES: Final[Mapping[str, str]] = {
     "failure_details": "The traceback of a failed batch, whose text may quote events.",
     "handler_slow": "A call of the handler has run for 30 s, or for a tenth of its time limit.",
     "on_failure_failed": "The projection's on_failure has raised or hung.",
-    "read_not_locked": "The server refuses to lock the rows that a handler's query reads.",
     "stores_differ": "Workers of this projection use different databases.",
     "prepared_batch_rolled_back": "A batch that a crash of MariaDB left prepared was rolled back.",
     "event_failed": "An event could not be applied.",

@@ -24,6 +24,7 @@ from bridge.projections.handlers.calling import RepeatBatchError
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.stores.base import opened
 from bridge.projections.stores.engines import engine_or_url, new_engine
+from bridge.projections.stores.repeats import SmallerBatchesError
 from bridge.writer.encoding import check_append, encode_events
 from bridge.writer.events import Model, is_model_class
 
@@ -158,8 +159,13 @@ class AsyncProjectionTester:
             )
         deliverer, size = Deliverer(projection), projection.batch_max_records
         for start in range(0, len(events), size):
-            deliver = partial(deliverer.deliver, events[start : start + size])
-            await self._run(deliver, in_transaction=projection.delivery == "exactly_once")
+            batch = events[start : start + size]
+            try:
+                deliver = partial(deliverer.deliver, batch)
+                await self._run(deliver, in_transaction=projection.delivery == "exactly_once")
+            except SmallerBatchesError:
+                for event in batch:
+                    await self._run(partial(deliverer.deliver, [event]))
 
     async def reset(self) -> None:
         """Call the projection's `on_reset`, and raise its exception, if any."""
@@ -193,6 +199,8 @@ class AsyncProjectionTester:
                 claim = await store.claim(_KEY, TOPIC, 0)
                 async with store.advance(claim, claim.next_offset + 1, ()) as tx:
                     return await work(tx)
+            except SmallerBatchesError:
+                raise
             except RepeatBatchError:
                 continue
             except HandlerFailedError as e:

@@ -46,6 +46,8 @@ COMMITTED_EARLY: Final = "committed-early:"
 Others see it only if the handler has committed, whether or not its process lives to report that.
 """
 
+_KILL_S: Final = 5
+
 _Step = Callable[[AsyncConnection], Awaitable[None]]
 
 _DIALECTS: Final[Mapping[str, type[StoreDialect]]] = {
@@ -241,11 +243,11 @@ class ReadModelDatabase:
                 elif record is not None:
                     await record(connection)
             learned = self._learned[offsets["projection"]]
-            watch = StatementWatch(
+            _watches[connection.sync_connection] = watch = StatementWatch(
                 connection, guard, self.dialect, learned, takes_turns=turn is not None
             )
-            _watches[connection.sync_connection] = watch
             transaction.callback(_watches.pop, connection.sync_connection)
+            transaction.push_async_callback(self._end_abandoned, connection, guard)
             transaction.enter_context(watch.giving_way())
             transaction.push_async_callback(guard.stop)
             await guard.start()
@@ -282,6 +284,14 @@ class ReadModelDatabase:
                             await record(connection)
             with translate_commit_errors():
                 await guard.commit()
+
+    async def _end_abandoned(self, connection: AsyncConnection, guard: TransactionGuard) -> None:
+        """End the statement of a cancelled handler, which would run on and keep its locks."""
+        if guard.kill is None or connection.closed or not connection.invalidated:
+            return
+        with suppress(Exception):  # the session has ended already, or the server is down
+            async with asyncio.timeout(_KILL_S), self.beside(":sessions")._connection() as other:
+                await other.exec_driver_sql(guard.kill)
 
     async def _mark(self, connection: AsyncConnection, values: Mapping[str, object]) -> bool:
         table = self.tables.offsets

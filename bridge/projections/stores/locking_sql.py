@@ -11,70 +11,45 @@ from functools import lru_cache
 from typing import Any, Final
 
 from bridge.drivers.written_tables import is_own, written_tables
+from bridge.projections.stores.sql_text import COMMENT, Statement, excerpt, levels, mask, pattern
 
-__all__ = ["ReadQuery", "Statement", "overwritten_tables", "query_of", "without_waiting"]
+__all__ = ["LAST_FORM", "ReadQuery", "overwritten_tables", "query_of"]
 
-Statement = tuple[str, Any]
-"""SQL, and its parameters as the driver takes them."""
-
-
-def _pattern(text: str) -> re.Pattern[str]:
-    return re.compile(text, re.IGNORECASE | re.DOTALL | re.VERBOSE)
-
-
-_COMMENT: Final = r"/\*.*?\*/ | --[^\n]*"
-_ESCAPED_STRING: Final = r"'(?:[^'\\]|\\.)*+'"
-_OPAQUE: Final = {
-    "postgresql": _pattern(
-        rf"""(?P<blank>{_COMMENT}) | (?P<name>"[^"]*") | %\(\w+\)s | \bE{_ESCAPED_STRING}
-        | '[^']*' | (?P<tag>\$(?:[a-z_]\w*)?\$).*?(?P=tag)"""
-    ),
-    "mysql": _pattern(
-        rf"""(?P<blank>{_COMMENT} | \#[^\n]*) | (?P<name>`[^`]*` | "[^"]*") | %\(\w+\)s
-        | {_ESCAPED_STRING}"""
-    ),
-}
-_QUERY: Final = _pattern(rf"(?:[\s(]|{_COMMENT})*+ (?:SELECT|WITH)\b")
-_SELECT: Final = _pattern(
+_QUERY: Final = pattern(rf"(?:[\s(]|{COMMENT})*+ (?:SELECT|WITH)\b")
+_SELECT: Final = pattern(
     r"""\bSELECT\b (?P<columns>.*?) (?<!DISTINCT\s)
     (?P<rows> \bFROM\b (?P<sources>.*?) (?P<where>\bWHERE\b.*?)? )
     (?P<rest> \b(?:GROUP\s+BY|ORDER\s+BY|HAVING|WINDOW|LIMIT|OFFSET|FETCH)\b.*? )?
     (?= \b(?:UNION|INTERSECT|EXCEPT)\b | ; | \Z )"""
 )
-_SOURCE: Final = _pattern(
+_SOURCE: Final = pattern(
     r"""(?:\A|,|JOIN\b) \s* (?:ONLY\s+)? (?P<table>(?:[\w$]+\.)* (?P<name>[\w$]++)) (?!\s*[(.])
     (?: \s+ (?:AS\s+)? (?!(?:ON|USING|JOIN|LEFT|RIGHT|INNER|CROSS|FULL|NATURAL)\b)
         (?P<alias>[\w$]+) )?"""
 )
-_LOCKS: Final = _pattern(
+_LOCKS: Final = pattern(
     r"\b(?: FOR\s+(?:NO\s+KEY\s+|KEY\s+)?(?:UPDATE|SHARE) | LOCK\s+IN\s+SHARE )\b"
 )
-_SETS: Final = _pattern(r"\b(?:UNION|INTERSECT|EXCEPT)\b")
-_TESTED: Final = _pattern(r"\b(?:IN|EXISTS|ANY|ALL)\s*\(\Z")
+_SETS: Final = pattern(r"\b(?:UNION|INTERSECT|EXCEPT)\b")
+_TESTED: Final = pattern(r"\b(?:IN|EXISTS|ANY|ALL)\s*\(\Z")
 _AGGREGATES: Final = "count|max|min|sum|avg|bool_and|bool_or|group_concat|\\w+_agg"
-_AGGREGATE: Final = _pattern(rf"\b(?:{_AGGREGATES})\s*\(")
-_COUNT: Final = _pattern(r"\s*count\s*\([^()]*\)[\s\w]*")
-_MERGES_ROWS: Final = _pattern(r"\b(?:DISTINCT|OVER|GROUP\s+BY|HAVING)\b")
-_SUBQUERY: Final = _pattern(r"\s*SELECT\b")
-_LEFT: Final = _pattern(r"\bLEFT\s+(?:OUTER\s+)?\Z")
-_RIGHT_JOIN: Final = _pattern(r"\b(?:RIGHT|FULL)\s+(?:OUTER\s+)?JOIN\b")
-_BY_RESULT: Final = _pattern(r"(?:\bBY|,)\s*[\w$]++(?![.(])")
-_UNKNOWN_CALL: Final = _pattern(
+_AGGREGATE: Final = pattern(rf"\b(?:{_AGGREGATES})\s*\(")
+_COUNT: Final = pattern(r"\s*count\s*\([^()]*\)[\s\w]*")
+_MERGES_ROWS: Final = pattern(r"\b(?:DISTINCT|OVER|GROUP\s+BY|HAVING)\b")
+_SUBQUERY: Final = pattern(r"\s*SELECT\b")
+_LEFT: Final = pattern(r"\bLEFT\s+(?:OUTER\s+)?\Z")
+_RIGHT_JOIN: Final = pattern(r"\b(?:RIGHT|FULL)\s+(?:OUTER\s+)?JOIN\b")
+_BY_RESULT: Final = pattern(r"(?:\bBY|,)\s*[\w$]++(?![.(])")
+_UNKNOWN_CALL: Final = pattern(
     rf"""\b(?!(?:{_AGGREGATES}|coalesce|cast|lower|upper|varchar|select|from|join|on|using|where
     |and|or|not|in|any|exists|as|over)\b)\w+\s*\("""
 )
-_OVERWRITES: Final = _pattern(r"\b(?:UPDATE|REPLACE|DELETE)\b")
-_CHANGE: Final = _pattern(
-    r"""\s* (?: UPDATE\s+(?P<updated>[\w$.\s]+?)\s+SET\b.*?
-           | DELETE\s+FROM\s+(?P<deleted>[\w$.\s]+?) )
-    (?P<where>\bWHERE\b[^;]*)? [;\s]*"""
-)
-_ENDS_LOCKING: Final = _pattern(r"\bFOR\s+(?:UPDATE|SHARE)(?:\s+OF\s+[\w$]+)?(?=[;\s]*\Z)")
-_POSITIONAL: Final = re.compile("%%|%s")
-_NUMBERED: Final = re.compile(r"'[^']*'|\$(\d+)")
-"""The placeholders of asyncpg."""
+_OVERWRITES: Final = pattern(r"\b(?:UPDATE|REPLACE|DELETE)\b")
 
 _CACHED_CHARS: Final = 20_000
+
+LAST_FORM: Final = 2
+"""After so many refusals, `ReadQuery.locking` has no other form to offer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,9 +89,9 @@ class ReadQuery:
         self._sql, self._vendor = sql, vendor
         self._selects: list[_Select] = []
         self.tables: set[str] = set()
-        levels = list(_levels(masked))
-        outer = _SELECT.search(levels[-1][1])
-        for start, level in levels:
+        parts = list(levels(masked))
+        outer = _SELECT.search(parts[-1][1])
+        for start, level in parts:
             in_columns = outer is not None and start in range(*outer.span("columns"))
             for select in _SELECT.finditer(level):
                 self._add(masked, start, select, in_columns=in_columns)
@@ -125,25 +100,38 @@ class ReadQuery:
         self.is_repeatable = _UNKNOWN_CALL.search(masked) is None
         self.shape = (frozenset(self.tables), re.sub(r"[\d\s?,]+", "", masked))
 
-    def locking(self, tables: Collection[str], values: Any) -> tuple[list[Statement], str]:
-        """Return statements to run first, and SQL in place of the query, to lock tables' rows."""
-        before, sql = [], self._sql
+    def locking(
+        self, tables: Collection[str], values: Any, refusals: int = 0
+    ) -> tuple[list[Statement], str]:
+        """Return statements to run first, and SQL in place of the query, to lock tables' rows.
+
+        Args:
+            refusals: how many forms the server has refused. The first is a clause in the query, the
+                second a statement for the rows that it chooses, and the last one for all rows.
+        """
+        before: list[Statement] = []
+        sql, lock = self._sql, "FOR UPDATE" if self._vendor == "mysql" else "FOR NO KEY UPDATE"
         for select in sorted(self._selects, key=lambda select: -select.end):
             sources = [source for source in select.sources if source.name in tables]
             if not sources:
                 continue
-            if self._vendor == "mysql":
-                sql = f"{sql[: select.end]}\nFOR UPDATE {sql[select.end :]}"
-            elif all(source.takes_clause for source in sources):
+            if refusals >= LAST_FORM:
+                before.append((f"EXPLAIN {sql}", values))  # a query that is wrong must lock nothing
+                for source in sources:
+                    rows = f"SELECT 1 FROM {source.table} {lock}"
+                    before.append((f"SELECT count(*) FROM ({rows}) AS locked", values and ()))
+            elif self._vendor == "mysql":
+                sql = f"{sql[: select.end]}\n{lock} {sql[select.end :]}"
+            elif not refusals and all(source.takes_clause for source in sources):
                 aliases = ", ".join(source.alias for source in sources)
-                sql = f"{sql[: select.end]}\nFOR NO KEY UPDATE OF {aliases} {sql[select.end :]}"
+                sql = f"{sql[: select.end]}\n{lock} OF {aliases} {sql[select.end :]}"
             else:
                 # The query then runs with a newer snapshot, in which the rows are locked.
-                rows, own_values = _excerpt(self._sql, select.rows, values)
+                rows, own_values = excerpt(self._sql, select.rows, values)
                 for source in sources:
                     found = f"ARRAY(SELECT {source.alias}.ctid {rows}\n)"
-                    lock = f"SELECT 1 FROM {source.table} WHERE ctid = ANY({found})"
-                    before.append((f"{lock} FOR NO KEY UPDATE", own_values))
+                    chosen = f"SELECT 1 FROM {source.table} WHERE ctid = ANY({found})"
+                    before.append((f"{chosen} {lock}", own_values))
         return before, sql
 
     def _add(self, masked: str, start: int, select: re.Match[str], *, in_columns: bool) -> None:
@@ -177,7 +165,7 @@ class ReadQuery:
 
 def _own_columns(columns: str) -> str:
     """Return a list of columns without its subqueries."""
-    for start, level in _levels(columns):
+    for start, level in levels(columns):
         if _SUBQUERY.match(level):
             columns = columns[:start] + " " * len(level) + columns[start + len(level) :]
     return columns
@@ -191,7 +179,7 @@ def query_of(sql: str, vendor: str) -> ReadQuery | None:
 
 
 def _query_of(sql: str, vendor: str) -> ReadQuery | None:
-    masked = _masked(sql, vendor)
+    masked = mask(sql, vendor)
     if any(written_tables(masked, vendor)):
         return None
     return ReadQuery(sql, masked, vendor)
@@ -204,63 +192,3 @@ def overwritten_tables(sql: str, vendor: str) -> Mapping[str, bool]:
     """Return the tables that a statement writes to, and whether it may change existing rows."""
     names = [table.rpartition(".")[2].lower() for table in written_tables(sql, vendor)]
     return dict.fromkeys(names, _OVERWRITES.search(sql) is not None)
-
-
-def without_waiting(sql: str, all_values: Collection[Any]) -> tuple[list[Statement], str]:
-    """Return statements to run first, and SQL in place of this one, that fail at a locked row.
-
-    MySQL has NOWAIT only for a SELECT, so one goes before an UPDATE or DELETE of a single table.
-    """
-    level = dict(_levels(_masked(sql, "mysql")))[0]
-    if clause := _ENDS_LOCKING.search(level):
-        return [], f"{sql[: clause.end()]} NOWAIT{sql[clause.end() :]}"
-    change = _CHANGE.fullmatch(level)
-    if change is None or not change["where"] or "JOIN" in level[: change.start("where")].upper():
-        return [], sql
-    table = sql[slice(*change.span("updated" if change["updated"] else "deleted"))]
-    filters = (_excerpt(sql, change.span("where"), values) for values in all_values)
-    return [(f"SELECT 1 FROM {table} {where}\nFOR UPDATE NOWAIT", v) for where, v in filters], sql
-
-
-def _masked(sql: str, vendor: str) -> str:
-    """Overwrite comments, strings and quoted names, so that no keyword is found in them."""
-
-    def mask(found: re.Match[str]) -> str:
-        filler = " " if found["blank"] else "_" if found["name"] else "?"
-        return filler * len(found[0])
-
-    return _OPAQUE[vendor].sub(mask, sql)
-
-
-def _levels(masked: str) -> Iterator[tuple[int, str]]:
-    """Yield the start and the text of the whole and of each parenthesis, with inner ones blank."""
-    opened: list[tuple[int, list[str]]] = [(0, [])]
-    for token in re.finditer(r"[()]|[^()]+", masked):
-        if token[0] == "(":
-            opened.append((token.end(), []))
-        elif token[0] == ")" and len(opened) > 1:
-            start, parts = opened.pop()
-            yield start, "".join(parts)
-            opened[-1][1].append(f"({' ' * (token.start() - start)})")
-        else:
-            opened[-1][1].append(token[0])
-    yield 0, "".join(opened[0][1])
-
-
-def _excerpt(sql: str, span: tuple[int, int], values: Any) -> Statement:
-    """Return a part of a statement, with the parameters that it uses."""
-    text = sql[slice(*span)]
-    if not values or isinstance(values, Mapping):
-        return text, values
-    if _POSITIONAL.findall(sql).count("%s") == len(values):
-        first, end = (_POSITIONAL.findall(sql, 0, at).count("%s") for at in span)
-        return text, tuple(values[first:end])
-    own: list[object] = []
-
-    def renumber(placeholder: re.Match[str]) -> str:
-        if not placeholder[1]:
-            return placeholder[0]
-        own.append(values[int(placeholder[1]) - 1])
-        return f"${len(own)}"
-
-    return _NUMBERED.sub(renumber, text), tuple(own)

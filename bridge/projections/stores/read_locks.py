@@ -9,30 +9,17 @@ projections, but covers what has no row to lock: a row that is missing, or a sum
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from bridge.logs import get_logger
-from bridge.projections.stores.locking_sql import (
-    ReadQuery,
-    Statement,
-    overwritten_tables,
-    query_of,
-)
+from bridge.projections.stores.locking_sql import LAST_FORM, ReadQuery, overwritten_tables, query_of
 from bridge.projections.stores.repeats import RepeatBatchError
+from bridge.projections.stores.sql_text import Run, Statement
 
-__all__ = ["LearnedLocks", "ReadLocks", "Run"]
-
-Run = Callable[[str, Any], Sequence[Any]]
-"""Runs a statement on the handler's connection, and returns its rows."""
-
-_log = get_logger("bridge.projection")
+__all__ = ["LearnedLocks", "ReadLocks"]
 
 _NO_ROWS: Final = "[]"
-_REFUSALS: Final = 2
-"""After so many a query runs without its lock. One may come from a change of the table."""
-
 _REPEATS: Final = 3
 """So often a changed result repeats a batch, because the handler may only ever read its tables."""
 
@@ -43,14 +30,12 @@ class LearnedLocks:
 
     Attributes:
         tables: those that a call reads and then writes; True if it changes their existing rows.
-        refusals: by a query's shape, how often in a row the server has refused it with a lock.
-        unlocked: the shapes that have then run without one.
+        refusals: by a query's shape, how many forms of its lock the server has refused.
         changes: by a query's shape, how often its result has changed within a call.
     """
 
     tables: dict[str, bool] = field(default_factory=dict)
     refusals: Counter[object] = field(default_factory=Counter)
-    unlocked: set[object] = field(default_factory=set)
     changes: Counter[object] = field(default_factory=Counter)
 
 
@@ -71,31 +56,32 @@ class ReadLocks:
     """
 
     def __init__(
-        self, learned: LearnedLocks, vendor: str, take_turn: Callable[[str, Run], None]
+        self, learned: LearnedLocks, vendor: str, run: Run, take_turn: Callable[[str], None]
     ) -> None:
         self._learned = learned
         self._tables = dict(learned.tables)  # another worker may learn in the middle of a call
         self._vendor = vendor
+        self._run = run
         self._take_turn = take_turn
         self._tables_read: set[str] = set()
         self._reads: list[_Read] = []
-        self._results: dict[str, str] = {}  # by statement, since the call's last write
+        self._results: dict[str, str] = {}  # of the ORM's queries since the call's last write
         self._running: _Read | None = None
         self._locking: ReadQuery | None = None
 
-    def before(self, sql: str, values: Any, run: Run) -> str:
+    def before(self, sql: str, values: Any) -> str:
         """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
         self._running = self._locking = None
         if (query := query_of(sql, self._vendor)) is None:
             self._results.clear()
             if self._tables_read:
-                self._before_write(sql, run)
+                self._before_write(sql)
             return sql
         self._tables_read |= query.tables
         if not all(map(self._tables.get, query.tables)):
             self._running = _Read(query, (sql, values))
             self._reads.append(self._running)
-        return self._lock(query, (sql, values), run)
+        return self._lock(query, (sql, values))
 
     def after(self, cursor: Any, *, may_merge: bool) -> bool:
         """Note the result of the statement that has just run; return whether to repeat the batch.
@@ -103,8 +89,7 @@ class ReadLocks:
         An ORM's `merge` reads a row again, and writes nothing if another has just stored the value
         that the handler computed from its first read. So only the two results show that update.
         """
-        self._note_success()
-        read, self._running = self._running, None
+        read, self._running, self._locking = self._running, None, None
         if not read or not read.query.is_repeatable or (rows := _peek(cursor)) is None:
             return False
         read.rows = _comparable(rows)
@@ -123,43 +108,28 @@ class ReadLocks:
         query, self._locking = self._locking, None
         if query is None:
             return False
-        if self._is_refused(query):  # it fails without the lock too
-            del self._learned.refusals[query.shape]
+        refusals = self._learned.refusals
+        if refusals[query.shape] >= LAST_FORM:  # so the query itself is at fault
+            del refusals[query.shape]
             return False
-        self._learned.refusals[query.shape] += 1
+        refusals[query.shape] += 1
         return True
 
-    def _is_refused(self, query: ReadQuery) -> bool:
-        return self._learned.refusals[query.shape] >= _REFUSALS
-
-    def _note_success(self) -> None:
-        query, self._locking = self._locking, None
-        if query is None or query.shape in self._learned.unlocked:
-            return
-        if not self._is_refused(query):
-            self._learned.refusals.pop(query.shape, None)
-            return
-        self._learned.unlocked.add(query.shape)
-        hint = "if the handler writes these rows back, lock them first with SELECT … FOR UPDATE"
-        _log.warning("read_not_locked", tables=sorted(query.tables), hint=hint)
-
-    def _lock(self, query: ReadQuery, statement: Statement, run: Run) -> str:
+    def _lock(self, query: ReadQuery, statement: Statement) -> str:
         sql, values = statement
         written = sorted(query.tables & self._tables.keys())
         for table in written:
-            self._take_turn(table, run)
+            self._take_turn(table)
         changed = [table for table in written if self._tables[table]]
         if not changed:
             return sql
         self._locking = query
-        if self._is_refused(query):
-            return sql
-        before, locking_sql = query.locking(changed, values)
+        before, locking_sql = query.locking(changed, values, self._learned.refusals[query.shape])
         for lock in before:
-            run(*lock)
+            self._run(*lock)
         return locking_sql
 
-    def _before_write(self, sql: str, run: Run) -> None:
+    def _before_write(self, sql: str) -> None:
         for table, changes_rows in overwritten_tables(sql, self._vendor).items():
             is_covered = table in self._tables and self._tables[table] >= changes_rows
             if is_covered or table not in self._tables_read:
@@ -167,13 +137,13 @@ class ReadLocks:
             self._tables[table] = changes_rows
             self._learned.tables[table] = changes_rows or self._learned.tables.get(table, False)
             for read in [read for read in self._reads if table in read.query.tables]:
-                self._confirm(read, run)
+                self._confirm(read)
 
-    def _confirm(self, read: _Read, run: Run) -> None:
+    def _confirm(self, read: _Read) -> None:
         if read.rows is None:
             raise RepeatBatchError
-        rows = run(self._lock(read.query, read.statement, run), read.statement[1])
-        self._note_success()
+        rows = self._run(self._lock(read.query, read.statement), read.statement[1])
+        self._locking = None
         if _comparable(rows) != read.rows:
             raise RepeatBatchError
         if read.rows == _NO_ROWS:  # it has no row to lock, and the call may now insert one

@@ -6,9 +6,8 @@ only a batch's first event waits for a lock. If a later one meets a lock, the ba
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from functools import partial
 from typing import Any, Final
 from zlib import crc32
 
@@ -17,15 +16,20 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.stores.base import causes
 from bridge.projections.stores.dialects.base import StoreDialect
-from bridge.projections.stores.errors import is_lock_timeout, is_refused_sql
-from bridge.projections.stores.locking_sql import without_waiting
-from bridge.projections.stores.read_locks import LearnedLocks, ReadLocks, Run
+from bridge.projections.stores.errors import is_refused_sql
+from bridge.projections.stores.read_locks import LearnedLocks, ReadLocks
 from bridge.projections.stores.repeats import GiveWayError, RepeatBatchError
+from bridge.projections.stores.sql_text import Run
 from bridge.projections.stores.transaction_guard import TransactionGuard
 
 __all__ = ["StatementWatch"]
 
 _ROLLBACK: Final = re.compile(r"\s*ROLLBACK\b", re.IGNORECASE)
+_SETS_SESSION: Final = re.compile(
+    r"(?:\A|;)\s*(?:RE)?SET\s++(?!LOCAL\b|CONSTRAINTS\b|TRANSACTION\b|STATEMENT\b|@\w)"
+    r"|\bset_config\s*\((?![^;]*,\s*true\s*\))",
+    re.IGNORECASE,
+)
 
 
 class StatementWatch:
@@ -54,8 +58,9 @@ class StatementWatch:
         self._dialect = dialect
         self._takes_turns = takes_turns
         self._vendor = vendor = connection.dialect.name.replace("mariadb", "mysql")
-        # SQLite has one writer at a time.
-        self._locks = None if vendor == "sqlite" else ReadLocks(learned, vendor, self._take_turn)
+        locks = ReadLocks(learned, vendor, self._run_in_time, self._take_turn)
+        self._locks = None if vendor == "sqlite" else locks  # it has one writer at a time
+        self._run_given: Run = self._run
         self._turns: set[str] = set()
         self._calls = 0
         self._may_wait = True
@@ -90,7 +95,11 @@ class StatementWatch:
 
     async def end_lock_waits(self) -> None:
         """Make each further statement fail if it meets a lock."""
-        await self.guard.end_lock_waits()
+        self._is_own_statement = True
+        try:
+            await self.guard.end_lock_waits()
+        finally:
+            self._is_own_statement = False
         self._may_wait = False
 
     def before(self, sql: Any, values: Any, run: Run, *, many: bool) -> Any:
@@ -103,15 +112,14 @@ class StatementWatch:
             return sql
         if self._turns and _ROLLBACK.match(sql):  # PostgreSQL releases the locks of a savepoint
             self._turns.clear()
-        run = partial(self._run_own, run)
+        self._run_given = run
+        # Django may pass an iterator of values, which can be read only once.
+        all_values = [values] if not many else values if isinstance(values, list | tuple) else ()
         try:
-            sql = self._locks.before(sql, values, partial(self._run_in_time, run))
+            return self._in_time(self._locks.before(sql, values), all_values)
         except RepeatBatchError as e:
             self._repeat = self._repeat or e  # the handler may catch it
             raise
-        # Django may pass an iterator of values, which can be read only once.
-        all_values = [values] if not many else values if isinstance(values, list | tuple) else ()
-        return self._in_time(sql, all_values, run)
 
     def after(self, cursor: Any, *, may_merge: bool = False) -> None:
         """Call this when a statement has succeeded; `may_merge` if it may be the ORM's."""
@@ -139,41 +147,38 @@ class StatementWatch:
             raise self._repeat
 
     def _note_lock_timeout(self, error: BaseException) -> None:
-        if not self._may_wait and is_lock_timeout(error):
-            self._repeat = self._repeat or GiveWayError(self._calls)
+        if not self._may_wait:
+            self._repeat = self._repeat or self.guard.gives_way(error, self._calls)
 
-    def _take_turn(self, table: str, run: Run) -> None:
+    def _take_turn(self, table: str) -> None:
         if not self._takes_turns or table in self._turns:
             return
         # Stores with different schemas may share a table, but MySQL's locks span all databases.
         is_mysql = self._vendor == "mysql"
         number = self._dialect.lock_number("table", table) if is_mysql else _table_lock(table)
-        if not self.guard.take_table_turn(number, run):
+        if not self.guard.take_table_turn(number, self._run_own):
             raise GiveWayError(self._calls)
         self._turns.add(table)
 
-    def _in_time(self, sql: str, all_values: Any, run: Run) -> str:
-        """Return SQL that waits for no lock, where the session has no setting for that."""
-        if self._may_wait or self.guard.can_end_lock_waits:
-            return sql
-        before, sql = without_waiting(sql, all_values)
-        for statement in before:
-            run(*statement)
-        return sql
+    def _in_time(self, sql: str, all_values: Sequence[Any]) -> str:
+        return sql if self._may_wait else self.guard.without_waiting(sql, all_values, self._run_own)
 
-    def _run_in_time(self, run: Run, sql: str, values: Any) -> Any:
-        return run(self._in_time(sql, (), run), values)
+    def _run_in_time(self, sql: str, values: Any) -> Any:
+        return self._run_own(self._in_time(sql, [values]), values)
 
-    def _run_own(self, run: Run, sql: str, values: Any) -> Any:
+    def _run_own(self, sql: str, values: Any) -> Any:
         self._is_own_statement = True
         try:
-            return run(sql, values)
+            return self._run_given(sql, values)
         finally:
             self._is_own_statement = False
 
     def _before_cursor_execute(
         self, _: object, __: object, sql: str, values: Any, *more: Any
     ) -> Any:
+        if self._locks is not None and _SETS_SESSION.search(sql):
+            # The pool's next user may be the application, so it gets a new connection.
+            self._connection.connection.invalidate(soft=True)
         return self.before(sql, values, self._run, many=more[-1]), values
 
     def _after_cursor_execute(self, _: object, cursor: Any, *more: Any) -> None:

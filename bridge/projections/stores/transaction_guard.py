@@ -5,6 +5,7 @@ database is made to refuse it, if it can. A rollback is detected before the comm
 """
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from time import monotonic
 from typing import Any, ClassVar, Final
 
@@ -14,8 +15,9 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.handlers.off_loop import in_loop
 from bridge.projections.stores.base import HandlerMisuseError
-from bridge.projections.stores.errors import code_of, is_busy, is_gone
-from bridge.projections.stores.read_locks import Run
+from bridge.projections.stores.errors import code_of, is_busy, is_gone, is_lock_timeout
+from bridge.projections.stores.repeats import GiveWayError
+from bridge.projections.stores.sql_text import Run
 from bridge.projections.stores.turns import Turn
 
 __all__ = ["ENDED", "IN_FAILED_TRANSACTION", "SESSION_ID", "TransactionGuard"]
@@ -43,13 +45,16 @@ class TransactionGuard(ABC):
     Attributes:
         refuses_commits: False if a handler's commit may get past it; `confirm` then fails.
         session: the server's id of the connection, from `start` on; None for SQLite.
+        kill: what another connection must run to end the session, if closing it is not enough.
     """
 
     refuses_commits: ClassVar[bool] = True
 
     def __init__(self, connection: AsyncConnection, driver: Any, max_idle_s: float) -> None:
         self.session: int | None = None
+        self.kill: str | None = None
         self._connection = connection
+        self._sync: Any = connection.sync_connection  # its state is cheaper to read
         self._driver = driver
         self._max_idle_s = max_idle_s
         self._ended = False
@@ -94,13 +99,27 @@ class TransactionGuard(ABC):
             "raise the store's max_idle_s"
         )
 
-    @property
-    def can_end_lock_waits(self) -> bool:
-        """False if `end_lock_waits` only shortens them."""
-        return True
-
     async def end_lock_waits(self) -> None:  # noqa: B027
-        """Make statements fail if they meet a lock, until the transaction ends."""
+        """Make statements fail if they meet a lock, until the transaction ends.
+
+        Raises:
+            SmallerBatchesError: such a failure might go unnoticed.
+        """
+
+    def without_waiting(self, sql: str, all_values: Sequence[Any], run: Run) -> str:  # noqa: ARG002
+        """Return the SQL to run in place of a statement, after `end_lock_waits`.
+
+        Args:
+            all_values: its parameters for each execution; empty if they are unknown.
+
+        Raises:
+            SmallerBatchesError: it might wait all the same, or hide that it has met a lock.
+        """
+        return sql
+
+    def gives_way(self, error: BaseException, calls: int) -> GiveWayError | None:
+        """Return what to raise in place of an error, if `end_lock_waits` has caused it."""
+        return GiveWayError(calls) if is_lock_timeout(error) else None
 
     def take_table_turn(self, number: int, run: Run) -> bool:  # noqa: ARG002
         """Take a lock until the transaction ends, in a call of a handler; False if it is taken."""
@@ -116,7 +135,7 @@ class TransactionGuard(ABC):
 
     async def after_handler(self, *, failed: bool) -> None:
         """Check the transaction as `GuardedStore` specifies; usually without a query."""
-        connection, error, self._error = self._connection, self._error, None
+        connection, error, self._error = self._sync, self._error, None
         was_overdue, self._called_s = self.is_overdue, monotonic()
         if was_overdue and await self._has_timed_out():
             raise HandlerMisuseError(self.idle_too_long)
@@ -128,8 +147,8 @@ class TransactionGuard(ABC):
         if self._ended or connection.closed or not connection.in_transaction() or self._is_idle():
             raise HandlerMisuseError(ENDED)
         # A later rollback of a savepoint left open would undo the events after this one.
-        while not failed and (savepoint := connection.get_nested_transaction()) is not None:
-            await in_loop(savepoint.commit())
+        while not failed and connection.in_nested_transaction():
+            await in_loop(self._connection.run_sync(_release_savepoint))
 
     async def confirm(self) -> None:
         """Raise HandlerMisuseError unless this is still the transaction that was started."""
@@ -184,3 +203,7 @@ class TransactionGuard(ABC):
 
     def _roll_back(self, connection: Connection) -> None:
         connection.dialect.do_rollback(connection.connection)
+
+
+def _release_savepoint(connection: Any) -> None:
+    connection.get_nested_transaction().commit()

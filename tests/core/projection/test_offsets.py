@@ -123,3 +123,13 @@ def test_batches_grow_while_they_are_quick() -> None:
     assert sizer.events == 3
     sizer.took(3, TARGET_S * 100)
     assert sizer.events == 1
+
+
+def test_a_held_size_grows_again_only_after_many_batches() -> None:
+    sizer = BatchSizer(max_events=6)
+    sizer.hold()
+    sizes = []
+    for _ in range(103):
+        sizer.took(sizer.events, TARGET_S / 10)
+        sizes.append(sizer.events)
+    assert sizes == [1] * 100 + [2, 4, 6]

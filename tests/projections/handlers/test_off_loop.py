@@ -19,7 +19,7 @@ from tests.projections.handlers.test_handlers import (
     new_record,
     project,
 )
-from tests.projections.stores.databases import DATABASES, POSTGRES, url_of
+from tests.projections.stores.databases import DATABASES, SERVERS, url_of
 from tests.waiting import wait_until
 
 TYPE = dict(new_record(1, 0).headers)["ce_type"].decode()
@@ -94,15 +94,21 @@ def test_a_hung_call_fails_its_event_and_writes_nothing_afterwards(model):
     assert model.applied() == ALL
 
 
-@pytest.mark.parametrize("model", POSTGRES, indirect=True)
+@pytest.mark.parametrize("model", SERVERS, indirect=True)
 def test_a_statement_is_cancelled_at_the_time_limit(model):
+    if model.on_mysql:  # SLEEP would notice that its client has gone
+        slow = "SELECT BENCHMARK(1e10, MD5('a'))"
+        running = "information_schema.processlist WHERE info LIKE 'SELECT B%%' AND db = DATABASE()"
+    else:
+        slow = "SELECT pg_sleep(600)"
+        running = "pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"
+
     def handler(event, tx):
         apply_plain(event, tx)
         if event.sequence_nr == BAD:
-            tx.execute(text("SELECT pg_sleep(600)"))
+            tx.execute(text(slow))
 
     with pytest.raises(OperatorError, match=rf"'anna'/{BAD} .*did not return"):
         project(handler, SqlStore(model.url), timeout_s=1, attempts=1)
-    sleeping = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
-    wait_until(lambda: not model.run(f"{sleeping} AND datname = current_database()"), 30)
+    wait_until(lambda: not model.run(f"SELECT 1 FROM {running}"), 30)
     assert model.applied() == ALL[: BAD - 1]

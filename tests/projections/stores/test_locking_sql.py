@@ -2,7 +2,9 @@
 
 import pytest
 
-from bridge.projections.stores.locking_sql import query_of, without_waiting
+from bridge.projections.stores.dialects.mysql_probes import Probes
+from bridge.projections.stores.locking_sql import query_of
+from bridge.projections.stores.repeats import SmallerBatchesError
 
 
 def _locking(sql, values=None, vendor="postgresql"):
@@ -68,8 +70,42 @@ def test_the_lock_of_an_aggregate_gets_the_parameters_of_its_filter(marks, own):
     assert _locking(sql, (1, 2, 3)) == ([(lock, (2,))], sql)
 
 
+def _probes(sql, all_values):
+    """Return the probes of a statement on a table whose key is (a, b), and the SQL to run."""
+    probes = []
+
+    def run(statement, values):
+        if "key_column_usage" in statement:
+            return [("PRIMARY", None, None, column, column) for column in "ab"]
+        probes.append((" ".join(statement.split()), values))
+        return []
+
+    return probes, Probes().lock_rows(sql, all_values, run)
+
+
 def test_mysql_tests_the_rows_of_each_update():
     sql = "UPDATE `t` SET n = (SELECT %s FROM u WHERE b = 'WHERE') WHERE a = %s"
-    lock = "SELECT 1 FROM `t` WHERE a = %s\nFOR UPDATE NOWAIT"
-    assert without_waiting(sql, [(1, 2), (3, 4)]) == ([(lock, (2,)), (lock, (4,))], sql)
-    assert without_waiting("SELECT n FROM t FOR UPDATE;", ())[1].endswith("FOR UPDATE NOWAIT;")
+    lock = "SELECT 1 FROM `t` WHERE a = %s FOR UPDATE NOWAIT"
+    assert _probes(sql, [(1, 2), (3, 4)]) == ([(lock, (2,)), (lock, (4,))], sql)
+    assert _probes("SELECT n FROM t FOR UPDATE;", [()])[1].endswith("FOR UPDATE NOWAIT;")
+
+
+def test_mysql_tests_the_keys_of_all_inserted_rows_at_once():
+    sql = "INSERT INTO t (n, `B`, a) VALUES (f(%s, 1), 'x,)', %s), (0, %s, 7) AS new"
+    rows = ", ".join(["(%s, 'x,)'), (7, %s)"] * 2)
+    lock = f"SELECT 1 FROM t WHERE (`a`, `b`) IN ({rows}) FOR UPDATE NOWAIT"
+    assert _probes(sql, [(1, 2, 3), (4, 5, 6)]) == ([(lock, (2, 3, 5, 6))], sql)
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO t (a, b) VALUES (uuid(), 1)",
+        "INSERT INTO t (a, b) SELECT a, b FROM u",
+        "UPDATE t JOIN u ON u.a = t.a SET t.n = 1 WHERE u.b = 1",
+        "CALL other.add_one(1)",
+    ],
+)
+def test_a_write_whose_rows_are_unknown_begins_a_batch_on_mysql(sql):
+    with pytest.raises(SmallerBatchesError):
+        _probes(sql, [()])

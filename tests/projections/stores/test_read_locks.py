@@ -10,8 +10,11 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
 from bridge.core.projection.offsets import PartitionKey
+from bridge.errors import OperatorError
 from bridge.projections import Projection, SqlStore
 from bridge.projections.stores.base import opened
+from bridge.testing import ProjectionTester, make_events
+from bridge.writer import Event
 from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import ALL, TOPIC, new_applier, new_record, project
 from tests.projections.stores.databases import POSTGRES, SERVERS, run_sql, sync_engine, url_of
@@ -87,7 +90,7 @@ def until_a_lock_is_awaited(url):
         waits += " AND clock_timestamp() > query_start + interval '0.2 s'"
     else:
         waits = "information_schema.processlist WHERE db = DATABASE() AND time >= 1"
-        waits += " AND info LIKE 'UPDATE%%'"
+        waits += " AND info REGEXP '^(UPDATE|INSERT|CALL)'"
     wait_until(lambda: run_sql(url, f"SELECT 1 FROM {waits}"), 30, "the batch waits")
 
 
@@ -100,6 +103,11 @@ READS = {
     "with": "WITH found AS (SELECT n FROM total WHERE id = :id) SELECT n FROM found",
     "subquery": "SELECT (SELECT n FROM total WHERE id = :id)",
     "function": "SELECT abs(n) FROM total WHERE id = :id ORDER BY id LIMIT 1;",
+    "unknown aggregate": "SELECT bit_or(n) FROM total WHERE id = :id",
+    "correlated": (
+        "SELECT m FROM (SELECT (SELECT bit_or(n) FROM total t WHERE t.id = o.id) AS m "
+        "FROM other o WHERE o.id = :id) AS found"
+    ),
 }
 
 
@@ -195,15 +203,14 @@ def test_only_rows_that_may_be_written_back_are_locked(url):
 
 
 @pytest.mark.parametrize("url", POSTGRES[:1], indirect=True)
-def test_a_query_that_cannot_be_locked_runs_as_it_is_and_is_reported(url):
-    def handler(_event, tx):
-        tx.execute(text("SELECT stddev(n) FROM total WHERE id < 3"))
+def test_a_query_that_is_wrong_fails_its_event(url):
+    def handler(event, tx):
+        column = "n" if event.sequence_nr == 1 else "missing"
+        tx.execute(text(f"SELECT {column} FROM total WHERE id = 1"))
         tx.execute(text("UPDATE total SET n = n + 1 WHERE id = 1"))
 
-    with capture_logs() as logs:
+    with pytest.raises(OperatorError, match="'anna'/2 "):
         project(handler, SqlStore(url), attempts=1)
-    assert run_sql(url, "SELECT n FROM total WHERE id = 1") == [(10,)]
-    assert [line["tables"] for line in logs if line["event"] == "read_not_locked"] == [["total"]]
 
 
 def beside_a_transaction(url, work, update):
@@ -241,3 +248,100 @@ def test_a_batch_holds_no_other_events_rows_while_it_waits(url, kind):
     expected = [(101 if n in (5, 6) else 1,) for n in ALL]
     assert run_sql(url, "SELECT n FROM total ORDER BY id") == expected
     assert not {"conflict", "unavailable", "event_failed"} & {line["event"] for line in logs}
+
+
+def _apply_beside_a_transaction(url, sql):
+    def handler(event, tx):
+        tx.execute(text(sql.replace(":id", str(event.sequence_nr))))
+
+    def work():
+        project(handler, SqlStore(url), attempts=1)
+
+    beside_a_transaction(url, work, "UPDATE total SET n = n + 100 WHERE id = {}")
+
+
+def _require_each_event_once(url):
+    expected = [(101 if n in (5, 6) else 1,) for n in ALL]
+    assert run_sql(url, "SELECT n FROM total ORDER BY id") == expected
+
+
+@pytest.mark.parametrize("url", SERVERS[2:], indirect=True)
+def test_an_upsert_fails_no_transaction_of_the_application(url):
+    upsert = "INSERT INTO total VALUES (:id, 1) ON DUPLICATE KEY UPDATE n = n + 1"
+    _apply_beside_a_transaction(url, upsert)
+    _require_each_event_once(url)
+
+
+@pytest.mark.parametrize("url", SERVERS[3:], indirect=True)
+def test_a_foreign_key_fails_no_transaction_of_the_application(url):
+    run_sql(url, "CREATE TABLE part (id integer, FOREIGN KEY (id) REFERENCES total (id))")
+    _apply_beside_a_transaction(url, "INSERT INTO part (id) VALUES (:id)")
+    assert run_sql(url, "SELECT id FROM part ORDER BY id") == [(n,) for n in ALL]
+
+
+@pytest.mark.parametrize("url", SERVERS[2:], indirect=True)
+def test_mysql_keeps_its_batches_while_nobody_else_locks_a_row(url):
+    calls, offsets = [], set()
+    upsert = text("INSERT INTO total (id, n) VALUES (:id, 1) ON DUPLICATE KEY UPDATE n = n + 1")
+
+    def handler(event, tx):
+        calls.append(event.sequence_nr)
+        offsets.add(tx.scalar(text("SELECT next_offset FROM bridge_projection_offsets")))
+        tx.execute(upsert, [{"id": 1}, {"id": 100 + event.sequence_nr}])
+        tx.execute(text("UPDATE other SET n = n + 1"))
+        tx.execute(text("DELETE FROM other WHERE id = :id"), {"id": event.sequence_nr})
+
+    project(handler, SqlStore(url), attempts=1)
+    assert calls == ALL
+    assert len(offsets) < len(ALL)
+
+
+_ADD = "UPDATE total SET n = n + 1 WHERE id = {}"
+_CATCHING = "$$ BEGIN " + _ADD + "; {} EXCEPTION WHEN {} THEN {}; END $$"
+_PROCEDURE = "CREATE PROCEDURE add_one(wanted integer) LANGUAGE plpgsql AS "
+ROUTINES = {
+    "procedure": [
+        _PROCEDURE + _CATCHING.format("wanted", "", "OTHERS", "NULL"),
+        "CALL add_one(:id)",
+    ],
+    "catching a cancellation": [
+        _PROCEDURE + _CATCHING.format("wanted", "", "OTHERS OR query_canceled", "NULL"),
+        "CALL add_one(:id)",
+    ],
+    "block": ["DO " + _CATCHING.format(":id", "", "OTHERS", "NULL")],
+    "deferred trigger": [
+        "CREATE FUNCTION add_one() RETURNS trigger LANGUAGE plpgsql AS "
+        + _CATCHING.format("NEW.id", "RETURN NULL;", "OTHERS", "RETURN NULL"),
+        "CREATE CONSTRAINT TRIGGER adds AFTER UPDATE ON other INITIALLY DEFERRED "
+        "FOR EACH ROW EXECUTE FUNCTION add_one()",
+        "UPDATE other SET n = 1 WHERE id = :id",
+    ],
+}
+
+
+@pytest.mark.parametrize("kind", ROUTINES)
+@pytest.mark.parametrize("url", POSTGRES[:1], indirect=True)
+def test_a_routine_that_catches_every_error_skips_no_locked_row(url, kind):
+    *definitions, sql = ROUTINES[kind]
+    for definition in definitions:
+        run_sql(url, definition)
+    _apply_beside_a_transaction(url, sql)
+    _require_each_event_once(url)
+
+
+@pytest.mark.parametrize("url", SERVERS[2:], indirect=True)
+def test_a_trigger_that_catches_every_error_skips_no_locked_row(url):
+    body = f"DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; {_ADD.format('NEW.id')};"
+    run_sql(url, f"CREATE TRIGGER adds AFTER UPDATE ON other FOR EACH ROW BEGIN {body} END")
+    _apply_beside_a_transaction(url, "UPDATE other SET n = 1 WHERE id = :id")
+    _require_each_event_once(url)
+
+
+@pytest.mark.parametrize("url", POSTGRES[:1], indirect=True)
+def test_the_tester_applies_events_that_cannot_share_a_batch(url):
+    def handler(event, tx):
+        tx.exec_driver_sql(ROUTINES["block"][0].replace(":id", str(event.sequence_nr)))
+
+    with ProjectionTester(handler, database=url) as tester:
+        tester.apply(make_events("anna", *[Event(type="T", payload={})] * 3))
+        assert tester.query("SELECT sum(n) FROM total") == [(3,)]

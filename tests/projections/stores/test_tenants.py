@@ -153,3 +153,19 @@ def test_the_application_gets_its_connection_back_as_it_was(url, failing):
         assert len(rows.all()) == 2
 
     asyncio.run(main())
+
+
+def test_a_plain_set_does_not_reach_the_application(url):
+    change, show = "SET time_zone = '+05:00'", "SELECT @@time_zone"
+    if url.startswith("postgresql"):
+        change, show = "SET work_mem = '5MB'", "SHOW work_mem"
+
+    async def main():
+        engine = create_async_engine(async_url(url), pool_size=1, max_overflow=0)
+        await work_beside_a_peer(lambda _, tx: tx.exec_driver_sql(change), SqlStore(engine))
+        async with engine.connect() as connection:
+            found = (await connection.exec_driver_sql(show)).all()
+        await engine.dispose()
+        return found
+
+    assert asyncio.run(main()) == run_sql(url, show)

@@ -7,15 +7,18 @@ stored yet.
 
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
+from uuid import uuid4
 
 from sqlalchemy import Connection, event
 
 from bridge.projections.stores.base import HandlerMisuseError
+from bridge.projections.stores.dialects.mysql_probes import Probes
 from bridge.projections.stores.errors import is_busy, is_lock_timeout
-from bridge.projections.stores.read_locks import Run
+from bridge.projections.stores.repeats import GiveWayError, SmallerBatchesError
+from bridge.projections.stores.sql_text import Run
 from bridge.projections.stores.transaction_guard import ENDED, TransactionGuard
 from bridge.projections.stores.turns import TURN_WAIT_S, Turn, TurnNotTakenError
 
@@ -33,6 +36,15 @@ _ENDING: Final = re.compile(
 )
 _DRIVER_CALLS: Final = ("autocommit", "begin", "commit", "rollback")
 _IMPLICIT: Final = f"{ENDED}; TRUNCATE, LOCK TABLES and DDL statements also commit"
+_ROUTINES: Final = """
+SELECT routine_name, routine_definition FROM information_schema.routines
+WHERE routine_schema = DATABASE()
+UNION ALL
+SELECT event_object_table, action_statement FROM information_schema.triggers
+WHERE trigger_schema = DATABASE()
+"""
+_CATCHES: Final = re.compile(r"\bHANDLER\s+FOR\s+(?!NOT\s+FOUND\s*[^\s,])", re.IGNORECASE)
+_WORD: Final = re.compile(r"[\w$]+")
 _TABLE_WAIT_S: Final = 2
 """The server finds no deadlock between a named lock and a row's, so the batch soon starts again."""
 
@@ -49,6 +61,8 @@ class MysqlGuard(TransactionGuard):
     _restore: tuple[str, ...] = ()
     _table_wait_s = _TABLE_WAIT_S
     _is_watching = _has_refused = False
+    _probes: Probes | None = None
+    _routines: frozenset[str] = frozenset()
 
     async def begin(self, lock_wait_s: int | None, isolation_level: str | None) -> None:
         await self._set_limits(lock_wait_s)
@@ -67,19 +81,38 @@ class MysqlGuard(TransactionGuard):
         await self._isolate(isolation_level)
 
     async def start(self) -> None:
-        await self._connection.exec_driver_sql("SAVEPOINT bridge_guard")
+        run, name = self._connection.exec_driver_sql, f"'bridge_session_{uuid4().hex}'"
+        # After a failover the session's id may be another's, so a lock stands for it.
+        self._restore = (*self._restore, f"@bridge_turn = RELEASE_LOCK({name})")
+        await run(f"DO GET_LOCK({name}, 0)")
+        self.kill = f"KILL IS_USED_LOCK({name})"
+        await run("SAVEPOINT bridge_guard")
         await super().start()
         for name in _DRIVER_CALLS:
             setattr(self._driver, name, _refuse)
         self._is_watching = True
 
-    @property
-    def can_end_lock_waits(self) -> bool:
-        return bool(getattr(self._connection.dialect, "is_mariadb", False))
-
     async def end_lock_waits(self) -> None:
         self._table_wait_s = 0
-        await self._set({"innodb_lock_wait_timeout": 0 if self.can_end_lock_waits else 1})
+        is_mariadb = getattr(self._connection.dialect, "is_mariadb", False)
+        self._probes = None if is_mariadb else Probes()
+        await self._set({"innodb_lock_wait_timeout": 0 if is_mariadb else 1})  # the least
+        # A routine or a trigger can catch the time-out, and no probe covers its statements.
+        routines = (await self._connection.exec_driver_sql(_ROUTINES)).all()
+        if self._probes or any(body is None or _CATCHES.search(body) for _, body in routines):
+            self._routines = frozenset(name.lower() for name, _ in routines)
+
+    def without_waiting(self, sql: str, all_values: Sequence[Any], run: Run) -> str:
+        if self._routines and not self._routines.isdisjoint(_WORD.findall(sql.lower())):
+            raise SmallerBatchesError
+        if _CATCHES.search(sql):  # a compound statement of MariaDB
+            raise SmallerBatchesError
+        return self._probes.lock_rows(sql, all_values, run) if self._probes else sql
+
+    def gives_way(self, error: BaseException, calls: int) -> GiveWayError | None:
+        if self._probes and is_lock_timeout(error):
+            return SmallerBatchesError()  # others use these tables, and may lock their gaps too
+        return super().gives_way(error, calls)
 
     def take_table_turn(self, number: int, run: Run) -> bool:
         name = f"'bridge_table_{number}'"

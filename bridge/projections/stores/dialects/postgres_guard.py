@@ -1,9 +1,12 @@
 """Guard a handler's transaction on PostgreSQL, and take its turn."""
 
-from typing import Final
+import re
+from collections.abc import Sequence
+from typing import Any, Final
 
 from bridge.projections.stores.errors import code_of, is_busy
-from bridge.projections.stores.read_locks import Run
+from bridge.projections.stores.repeats import GiveWayError, SmallerBatchesError
+from bridge.projections.stores.sql_text import Run
 from bridge.projections.stores.transaction_guard import IN_FAILED_TRANSACTION, TransactionGuard
 from bridge.projections.stores.turns import TURN_WAIT_S, Turn, TurnNotTakenError
 
@@ -30,11 +33,31 @@ SELECT pg_advisory_unlock({number})
 """
 _PSYCOPG_IDLE, _PSYCOPG_IN_ERROR = 0, 3
 
+# A routine can catch a lock time-out, and so hide that it has left work undone. WHEN OTHERS lets a
+# statement time-out pass, so that ends the waits in a database with such a routine. It is the
+# second choice, because it also ends a slow statement: it must be well below deadlock_timeout.
+# No limit is safe from a routine that catches both. An extension's is trusted to raise it again.
+_END_LOCK_WAITS: Final = """
+SELECT CASE WHEN bool_or(catches_both AND NOT in_extension) THEN NULL
+            WHEN count(*) > 0 THEN set_config('statement_timeout', '100ms', true)
+            ELSE set_config('lock_timeout', '1ms', true) END
+FROM pg_proc AS p JOIN pg_language AS l ON l.oid = prolang AND lanispl, LATERAL (
+  SELECT prosrc ~* CASE WHEN lanname <> 'plpgsql' THEN 'except|catch|eval'
+                        ELSE 'query_canceled|operator_intervention|57014|57000' END catches_both,
+         EXISTS (SELECT FROM pg_depend
+                 WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'e')) AS in_extension
+) AS routine
+WHERE p.oid >= 16384  -- those below are built in
+  AND (catches_both OR prosrc ~* 'others|lock_not_available|not_in_prerequisite|55P03|55000')
+"""
+_CATCHING_BLOCK: Final = re.compile(r"(?:^|;|\*/)\s*DO\b.*\bEXCEPTION\b", re.I | re.S | re.M)
+_CANCELED: Final = "57014"
+
 
 class PostgresGuard(TransactionGuard):
     """Implements `TransactionGuard`."""
 
-    _limits_lock_waits = False
+    _limits_lock_waits = _limits_statements = False
 
     async def begin(self, lock_wait_s: int | None, isolation_level: str | None) -> None:  # noqa: ARG002
         run = self._connection.exec_driver_sql
@@ -60,7 +83,20 @@ class PostgresGuard(TransactionGuard):
         await super().start()
 
     async def end_lock_waits(self) -> None:
-        await self._connection.exec_driver_sql("SET LOCAL lock_timeout = '1ms'")  # 0 is no limit
+        limit = (await self._connection.exec_driver_sql(_END_LOCK_WAITS)).scalar()
+        if limit is None:
+            raise SmallerBatchesError
+        self._limits_statements = limit != "1ms"
+
+    def without_waiting(self, sql: str, all_values: Sequence[Any], run: Run) -> str:  # noqa: ARG002
+        if _CATCHING_BLOCK.search(sql):
+            raise SmallerBatchesError
+        return sql
+
+    def gives_way(self, error: BaseException, calls: int) -> GiveWayError | None:
+        if self._limits_statements and code_of(error) == _CANCELED:
+            return SmallerBatchesError(calls)  # the statement may just be slow
+        return super().gives_way(error, calls)
 
     def take_table_turn(self, number: int, run: Run) -> bool:
         run(f"SELECT pg_advisory_xact_lock({number})", None)
@@ -100,6 +136,16 @@ class PostgresGuard(TransactionGuard):
     async def _prove_intact(self) -> None:
         await self._connection.exec_driver_sql("CLOSE bridge_guard")
 
+    async def confirm(self) -> None:
+        await super().confirm()
+        run = self._connection.exec_driver_sql
+        if self._limits_statements:
+            # The limit does not apply to deferred triggers at the commit, so they run now. The
+            # store's own statements may take longer, and are in no routine.
+            await run("SET CONSTRAINTS ALL IMMEDIATE")
+            await run("SET LOCAL statement_timeout TO DEFAULT")
+            await run("SET LOCAL lock_timeout = '1ms'")
+
     def _is_idle(self) -> bool:
         driver = self._driver
         if hasattr(driver, "pgconn"):
@@ -107,7 +153,7 @@ class PostgresGuard(TransactionGuard):
         return not driver.is_closed() and not driver.is_in_transaction()
 
     async def _hides_abort(self, error: BaseException | None, *, failed: bool) -> bool:
-        if failed or self._connection.closed:
+        if failed or self._sync.closed:
             return False
         if hasattr(self._driver, "pgconn"):
             return bool(self._driver.pgconn.transaction_status == _PSYCOPG_IN_ERROR)
