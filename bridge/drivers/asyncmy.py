@@ -4,10 +4,12 @@ import ssl
 from functools import cache
 from typing import Any
 
-from asyncmy.connection import Connection
+import asyncmy
 from asyncmy.constants.CLIENT import SSL
 
 __all__ = ["connect_preferring_tls"]
+
+_Base: Any = asyncmy.Connection  # its stubs lack the members that are used here
 
 
 async def connect_preferring_tls(**options: Any) -> Any:
@@ -17,7 +19,7 @@ async def connect_preferring_tls(**options: Any) -> Any:
     return connection
 
 
-class _Connection(Connection):  # type: ignore[misc]
+class _Connection(_Base):  # type: ignore[misc]
     """asyncmy either insists on TLS or never uses it, so this decides at the server's greeting."""
 
     async def _get_server_information(self) -> None:

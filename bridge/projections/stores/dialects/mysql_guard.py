@@ -98,7 +98,7 @@ class MysqlGuard(TransactionGuard):
         self._probes = None if is_mariadb else Probes()
         await self._set({"innodb_lock_wait_timeout": 0 if is_mariadb else 1})  # the least
         # A routine or a trigger can catch the time-out, and no probe covers its statements.
-        routines = (await self._connection.exec_driver_sql(_ROUTINES)).all()
+        routines: Sequence[Any] = (await self._connection.exec_driver_sql(_ROUTINES)).all()
         if self._probes or any(body is None or _CATCHES.search(body) for _, body in routines):
             self._routines = frozenset(name.lower() for name, _ in routines)
 
