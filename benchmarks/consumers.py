@@ -91,8 +91,9 @@ async def _batches(config: Config, meter: _Meter) -> AsyncIterator[tuple[_Rows, 
                     for records in fetched.values()
                     for record in records
                 ]
-                meter.count(len(rows))
+                meter.count(0)
                 yield rows, [(*tp, records[-1].offset + 1) for tp, records in fetched.items()]
+                meter.count(len(rows))  # afterwards, or the last batch would not be measured
 
 
 async def _psycopg_loop(config: Config, url: str, meter: _Meter, *, many: bool) -> None:
@@ -165,9 +166,10 @@ async def _by_event_on_driver(config: Config, url: str, meter: _Meter) -> None:
 
 async def _by_batch(config: Config, url: str, meter: _Meter) -> None:
     async def batch_handler(events: Sequence[Event], tx: AsyncConnection) -> None:
-        meter.count(len(events))
+        meter.count(0)
         rows = [{"id": e.persistence_id, "customer": e.json()["customer"]} for e in events]
         await tx.execute(_UPSERT_TEXT, rows)
+        meter.count(len(events))
 
     await _projection(config, url, meter, batch_handler=batch_handler)
 

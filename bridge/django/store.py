@@ -28,9 +28,10 @@ from bridge.projections.handlers.hosting import thread_scope
 from bridge.projections.handlers.on_commit import OnCommitBacklog, worker_backlog
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import BusyError, HandlerMisuseError, causes
-from bridge.projections.stores.database import ReadModelDatabase, watch_of
+from bridge.projections.stores.database import ReadModelDatabase
 from bridge.projections.stores.errors import code_of
 from bridge.projections.stores.sql import IsolationLevel, SqlStore
+from bridge.projections.stores.statement_watch import watch_of
 
 __all__ = ["DjangoStore"]
 

@@ -3,12 +3,14 @@
 import math
 import re
 import time
-from collections.abc import Awaitable, Callable, Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, TypeVar
 
 import psycopg
+from psycopg import generators, waiting
 from psycopg.conninfo import conninfo_to_dict
+from psycopg.pq import ExecStatus, TransactionStatus
 from psycopg.pq.abc import PGconn
 from psycopg.rows import TupleRow
 
@@ -20,6 +22,7 @@ from bridge.errors import BridgeError, ConfigError, SetupError
 __all__ = [
     "AsyncConnection",
     "Connection",
+    "RepeatedWrite",
     "blocking_wait",
     "connection_error",
     "no_replication",
@@ -28,6 +31,7 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+Wait = Callable[[Generator[Any, Any, Any]], Any]
 
 _KEEPALIVES: Final = {
     "keepalives_idle": 10,
@@ -58,6 +62,8 @@ _BY_MESSAGE: Final[Mapping[Refusal, str]] = {
         r"|requires a valid client certificate|SSL required|could not get server's host name"
     ),
 }
+_IN_TRANSACTION: Final = TransactionStatus.INTRANS.value
+_COMMAND_OK: Final = ExecStatus.COMMAND_OK.value
 _NO_HBA_ENTRY: Final = re.compile(r"no pg_hba\.conf entry|pg_hba\.conf rejects")
 _BAD_OPTION: Final = re.compile(
     r"invalid (\S+ value|integer value|port number|value for parameter|\"?\w+\"? range)"
@@ -109,19 +115,47 @@ class AsyncConnection(psycopg.AsyncConnection[TupleRow]):
         return await super().wait(_limited(gen, self.pgconn, None), *args, **kwargs)
 
 
-def blocking_wait(connection: Any, check: Callable[[], None]) -> Callable[..., Awaitable[Any]]:
-    """Return a `wait` for an asyncio connection that blocks its thread, and needs no event loop.
+def blocking_wait(connection: Any, check: Callable[[], None]) -> Wait:
+    """Return a function that runs an exchange of an asyncio connection, and blocks its thread.
 
     Args:
-        check: called about ten times a second or more; it may raise to end the wait.
+        check: called ten times a second while the server is silent; it may raise to end the wait.
     """
     limit_s = None if isinstance(connection, AsyncConnection) else math.inf  # an application's
+    pgconn = connection.pgconn
 
-    async def wait(exchange: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
-        limited = _limited(exchange, connection.pgconn, limit_s, check)
-        return psycopg.Connection.wait(connection, limited, *args, **kwargs)
+    def wait(exchange: Generator[Any, Any, T]) -> T:
+        return waiting.wait(_limited(exchange, pgconn, limit_s, check), pgconn.socket, 0.1)
 
     return wait
+
+
+class RepeatedWrite:
+    """Runs a cursor's last statement again, without the third of its cost that the cursor adds.
+
+    It uses internals of psycopg, so pyproject.toml bounds the version.
+    """
+
+    def __init__(self, cursor: Any, sql: str, values: Any, wait: Wait) -> None:
+        self._cursor = cursor
+        self._query = cursor._convert_query(sql, values)
+        self._pgconn = cursor.connection.pgconn
+        self._prepared = cursor.connection._prepared
+        self._wait = wait
+
+    def run(self, values: Any) -> int | None:
+        """Return the number of rows; None if the statement is not prepared, and has not run."""
+        query, pgconn = self._query, self._pgconn
+        query.dump(values)
+        name = self._prepared._names.get((query.query, query.types))
+        if name is None or pgconn.transaction_status != _IN_TRANSACTION or pgconn.pipeline_status:
+            return None
+        pgconn.send_query_prepared(name, query.params, query.formats)
+        results = self._wait(generators.execute(pgconn))
+        if len(results) != 1 or results[0].status != _COMMAND_OK:
+            self._cursor._check_results(results)
+        count: int = results[0].command_tuples
+        return count
 
 
 def _limited(
@@ -141,7 +175,8 @@ def _limited(
             elif time.monotonic() - heard > limit_s:
                 pgconn.finish()
                 raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")
-            check()
+            else:
+                check()
             wanted = exchange.send(ready)
     except StopIteration as end:
         result: T = end.value

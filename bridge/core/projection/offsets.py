@@ -173,7 +173,8 @@ class AppliedEvents:
                 digests = extended(head[1], head[0], digests)
             self._heads[key] = (sequence_nr, digests)
             self._last[key] = sequence_nr
-        return IncomingEvent(key, sequence_nr, late, offset, digests)
+        is_first = digests is event.digests
+        return event if is_first else IncomingEvent(key, sequence_nr, late, offset, digests)
 
 
 def eviction_offset(from_offset: int, to_offset: int) -> int | None:

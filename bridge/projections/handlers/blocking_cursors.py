@@ -7,6 +7,7 @@ of SQLAlchemy's adapter, and the thread waits on the socket itself.
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
+from functools import partial
 from threading import Lock
 from typing import Any, Final, Self, TypeVar
 
@@ -17,8 +18,10 @@ __all__ = ["BlockingCursors", "complete"]
 
 T = TypeVar("T")
 
-_KEPT_CURSORS: Final = 32
+_KEPT_WRITES: Final = 32
 """Each holds the values of its last statement, and a handler may write new SQL for each event."""
+
+_WRITES: Final = ("INSERT", "UPDATE", "DELETE")
 
 
 class BlockingCursors:
@@ -33,14 +36,15 @@ class BlockingCursors:
     """
 
     def __init__(self, pooled: Any, check: Callable[[], None]) -> None:
-        from bridge.drivers.postgres import blocking_wait  # noqa: PLC0415 - an extra
+        from bridge.drivers.postgres import RepeatedWrite, blocking_wait  # noqa: PLC0415 - an extra
 
         self.in_use = Lock()
         self.driver = pooled.driver_connection
         self._pooled = pooled
         self._check = check
         self._wait = blocking_wait(self.driver, check)
-        self._kept: dict[int, Any] = {}
+        self._keep = partial(RepeatedWrite, wait=self._wait)
+        self._writes: dict[str, RepeatedWrite] = {}
 
     @classmethod
     def of(cls, tx: Any, check: Callable[[], None]) -> Self | None:
@@ -73,23 +77,32 @@ class BlockingCursors:
 
     def run(self, result: "_Cursor", sql: Any, values: Any, *, many: bool) -> None:
         """Run a statement, and leave all that it returns in `result`."""
-        driver = self.driver
+        may_repeat = not many and values is not None and isinstance(sql, str)
         with self.in_use:
             self._check()
-            # A cursor that gets the same string object again does not look up its adapters anew.
-            cursor = self._kept.pop(id(sql), None) or driver.cursor()
-            driver.wait = self._wait
-            try:
-                complete(cursor.executemany(sql, values) if many else cursor.execute(sql, values))
-                result.rowcount, result.description = cursor.rowcount, cursor.description
-                if result.description is not None:
-                    result._rows = deque(complete(cursor.fetchall()))
-                    return  # not kept: its adapters would miss a change of the time zone
-            finally:
-                del driver.wait
-        if len(self._kept) >= _KEPT_CURSORS:
-            self._kept.clear()
-        self._kept[id(sql)] = cursor
+            write = self._writes.get(sql) if may_repeat else None
+            if write is not None and (count := write.run(values)) is not None:
+                result.rowcount, result.description = count, None
+                return
+            cursor = self._run_on_cursor(result, sql, values, many=many)
+        is_write = result.description is None and (cursor.statusmessage or "").startswith(_WRITES)
+        if may_repeat and is_write and write is None and len(self._writes) < _KEPT_WRITES:
+            self._writes[sql] = self._keep(cursor, sql, values)
+
+    def _run_on_cursor(self, result: "_Cursor", sql: Any, values: Any, *, many: bool) -> Any:
+        cursor = self.driver.cursor()
+        self.driver.wait = self._wait_at_once
+        try:
+            complete(cursor.executemany(sql, values) if many else cursor.execute(sql, values))
+            result.rowcount, result.description = cursor.rowcount, cursor.description
+            if result.description is not None:
+                result._rows = deque(complete(cursor.fetchall()))
+        finally:
+            del self.driver.wait
+        return cursor
+
+    async def _wait_at_once(self, exchange: Any) -> Any:
+        return self._wait(exchange)
 
 
 class _Cursor(AsyncAdapt_dbapi_cursor):

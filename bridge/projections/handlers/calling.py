@@ -70,10 +70,12 @@ class HandlerCaller:
         if self._host is not None:
             await self._host.call_in_transaction(tx, partial(self._handler, event))
             return
-        token = stays_in_loop.set(self._needs_loop)
+        token = stays_in_loop.set(True) if self._needs_loop else None
         try:
             if self._wraps_plain or self._wraps_async:
                 result = self._handler(event, tx)
+            elif type(tx) is AsyncConnection and is_off_loop():  # the usual case, in fewer calls
+                result = self._call_plain(event, tx, tx.sync_connection)
             else:
                 result = await call_plain(tx, partial(self._call_plain, event, tx))
             if result is not None:
@@ -85,7 +87,8 @@ class HandlerCaller:
             traceback.clear_frames(e.__traceback__)  # they hold the coroutine that got no task
             raise RepeatBatchError from None
         finally:
-            stays_in_loop.reset(token)
+            if token is not None:
+                stays_in_loop.reset(token)
 
     def _call_plain(self, event: Event, tx: Any, plain: Any) -> object:
         if plain is tx:

@@ -13,8 +13,7 @@ from contextlib import (
 )
 from typing import Any, Final
 
-from sqlalchemy import URL, Connection, StaticPool, event, func, update
-from sqlalchemy.engine import ExceptionContext
+from sqlalchemy import URL, Connection, StaticPool, func, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import PartitionKey
@@ -24,7 +23,7 @@ from bridge.projections.stores.base import ClaimLostError, ConflictError
 from bridge.projections.stores.dialects.base import SessionSettings, StoreDialect
 from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
-from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect, close_failed_cursor
+from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
 from bridge.projections.stores.engines import new_engine, with_empty_pool
 from bridge.projections.stores.errors import (
     is_protocol_error,
@@ -33,12 +32,12 @@ from bridge.projections.stores.errors import (
 )
 from bridge.projections.stores.own_session import OwnSession
 from bridge.projections.stores.read_locks import LearnedLocks
-from bridge.projections.stores.statement_watch import StatementWatch
+from bridge.projections.stores.statement_watch import StatementWatch, listen_to, watch_of, watches
 from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import TransactionGuard
 from bridge.projections.stores.turns import Turn, TurnNotTakenError, progress_of_others
 
-__all__ = ["COMMITTED_EARLY", "ReadModelDatabase", "guard_of", "watch_of"]
+__all__ = ["COMMITTED_EARLY", "ReadModelDatabase", "guard_of"]
 
 COMMITTED_EARLY: Final = "committed-early:"
 """Precedes the topic id of a row of offsets while a handler runs whose commit cannot be refused.
@@ -56,9 +55,6 @@ _DIALECTS: Final[Mapping[str, type[StoreDialect]]] = {
     "mysql": MysqlStoreDialect,
     "mariadb": MysqlStoreDialect,
 }
-
-_watches: dict[Connection | None, StatementWatch] = {}
-"""The transactions that handlers are using."""
 
 
 class ReadModelDatabase:
@@ -102,8 +98,7 @@ class ReadModelDatabase:
         self._is_pooled: bool | None = None
         self._beside: dict[str, ReadModelDatabase] = {}
         self._only_connection: AbstractAsyncContextManager[None] = nullcontext()
-        if not event.contains(engine.sync_engine, "handle_error", _note_error):
-            event.listen(engine.sync_engine, "handle_error", _note_error)
+        listen_to(engine.dialect)
 
     def move_to(self, schema: str) -> None:
         """Use the tables in another schema. Call this before any of them is used."""
@@ -243,10 +238,10 @@ class ReadModelDatabase:
                 elif record is not None:
                     await record(connection)
             learned = self._learned[offsets["projection"]]
-            _watches[connection.sync_connection] = watch = StatementWatch(
+            watches[connection.sync_connection] = watch = StatementWatch(
                 connection, guard, self.dialect, learned, takes_turns=turn is not None
             )
-            transaction.callback(_watches.pop, connection.sync_connection)
+            transaction.callback(watches.pop, connection.sync_connection)
             transaction.push_async_callback(self._end_abandoned, connection, guard)
             transaction.enter_context(watch.giving_way())
             transaction.push_async_callback(guard.stop)
@@ -356,11 +351,6 @@ def guard_of(tx: AsyncConnection) -> TransactionGuard:
     return watch_of(tx).guard
 
 
-def watch_of(tx: AsyncConnection) -> StatementWatch:
-    """Return the watch of such a transaction."""
-    return _watches[tx.sync_connection]
-
-
 @contextmanager
 def _options() -> Iterator[None]:
     """Translate the error of a driver that is given an unknown option in the URL."""
@@ -377,12 +367,6 @@ def _end_failed_commit(connection: Connection) -> None:
     """Roll back: SQLite keeps the transaction open, but SQLAlchemy considers it ended."""
     if not (connection.closed or connection.invalidated or connection.in_transaction()):
         connection.dialect.do_rollback(connection.connection)
-
-
-def _note_error(context: ExceptionContext) -> None:
-    close_failed_cursor(context.original_exception)
-    if (watch := _watches.get(context.connection)) is not None:
-        watch.note_error(context.sqlalchemy_exception or context.original_exception)
 
 
 async def _driver(connection: AsyncConnection) -> Any:

@@ -53,11 +53,15 @@ class ReadLocks:
 
     Args:
         take_turn: takes a table's turn until the transaction ends.
+
+    Attributes:
+        has_read: the present call has run a query.
     """
 
     def __init__(
         self, learned: LearnedLocks, vendor: str, run: Run, take_turn: Callable[[str], None]
     ) -> None:
+        self.has_read = False
         self._learned = learned
         self._tables = dict(learned.tables)  # another worker may learn in the middle of a call
         self._vendor = vendor
@@ -77,6 +81,7 @@ class ReadLocks:
             if self._tables_read:
                 self._before_write(sql)
             return sql
+        self.has_read = True
         self._tables_read |= query.tables
         if not all(map(self._tables.get, query.tables)):
             self._running = _Read(query, (sql, values))
@@ -93,12 +98,15 @@ class ReadLocks:
         if not read or not read.query.is_repeatable or (rows := _peek(cursor)) is None:
             return False
         read.rows = _comparable(rows)
-        if not may_merge or self._results.setdefault(repr(read.statement), read.rows) == read.rows:
+        sql, values = read.statement
+        key = repr((sql.partition("/*")[0], values))  # a tracer's comment differs each time
+        if not may_merge or self._results.setdefault(key, read.rows) == read.rows:
             return False
         self._learned.changes[read.query.shape] += 1
         return self._learned.changes[read.query.shape] <= _REPEATS
 
     def call_ended(self) -> None:
+        self.has_read = False
         self._tables_read.clear()
         self._reads.clear()
         self._results.clear()

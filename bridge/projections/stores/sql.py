@@ -27,7 +27,7 @@ from bridge.migrations.read_models import roll_back_prepared_batches
 from bridge.projections.hints import command
 from bridge.projections.replays import without_replays
 from bridge.projections.stores.base import BatchLocks, ClaimLostError
-from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase, watch_of
+from bridge.projections.stores.database import COMMITTED_EARLY, ReadModelDatabase
 from bridge.projections.stores.dialects.base import ELSEWHERE, HEAD, LATE
 from bridge.projections.stores.engines import engine_or_url, new_engine, with_empty_pool
 from bridge.projections.stores.errors import is_conflict, is_duplicate, is_gone, is_transient
@@ -36,6 +36,7 @@ from bridge.projections.stores.lineage import lock_projection
 from bridge.projections.stores.schema import ensure_tables, use_own_schema
 from bridge.projections.stores.sql_control import SqlControl
 from bridge.projections.stores.sql_locks import sql_locks
+from bridge.projections.stores.statement_watch import watch_of
 from bridge.projections.stores.tables import ProjectionTables, matching
 
 __all__ = ["SqlStore"]
@@ -237,7 +238,8 @@ class SqlStore:
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
         watch = watch_of(tx)
         watch.call_ended(failed=failed)
-        await watch.guard.after_handler(failed=failed)
+        if not watch.guard.passes_at_once():
+            await watch.guard.after_handler(failed=failed)
 
     async def end_lock_waits(self, tx: AsyncConnection) -> None:
         """Have the batch give way at a lock from now on, because it holds those of other events."""

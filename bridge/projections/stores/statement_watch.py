@@ -7,22 +7,24 @@ only a batch's first event waits for a lock. If a later one meets a lock, the ba
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from typing import Any, Final
 from zlib import crc32
 
-from sqlalchemy import TextClause, event
+from sqlalchemy import Connection, Dialect, TextClause, event
+from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.stores.base import causes
 from bridge.projections.stores.dialects.base import StoreDialect
+from bridge.projections.stores.dialects.sqlite import close_failed_cursor
 from bridge.projections.stores.errors import is_refused_sql
 from bridge.projections.stores.read_locks import LearnedLocks, ReadLocks
 from bridge.projections.stores.repeats import GiveWayError, RepeatBatchError
 from bridge.projections.stores.sql_text import Run
 from bridge.projections.stores.transaction_guard import TransactionGuard
 
-__all__ = ["StatementWatch"]
+__all__ = ["StatementWatch", "listen_to", "watch_of", "watches"]
 
 _ROLLBACK: Final = re.compile(r"\s*ROLLBACK\b", re.IGNORECASE)
 _SETS_SESSION: Final = re.compile(
@@ -30,6 +32,10 @@ _SETS_SESSION: Final = re.compile(
     r"|\bset_config\s*\((?![^;]*,\s*true\s*\))",
     re.IGNORECASE,
 )
+_WRITE: Final = re.compile(r"\s*(?:INSERT|UPDATE|DELETE)\b[^;]{,4000}", re.IGNORECASE)
+
+watches: dict[Connection | None, "StatementWatch"] = {}
+"""The transactions that handlers are using."""
 
 
 class StatementWatch:
@@ -37,10 +43,6 @@ class StatementWatch:
 
     Args:
         takes_turns: False for a projection whose batches are meant to run side by side.
-
-    Attributes:
-        observers: each gets the SQL of every statement, and may raise to refuse it. They run on the
-            handler's thread.
     """
 
     def __init__(
@@ -52,7 +54,7 @@ class StatementWatch:
         *,
         takes_turns: bool,
     ) -> None:
-        self.observers: list[Callable[[str], object]] = [guard.inspect]
+        self._observe: Callable[[str], object] | None = None
         self._connection: Any = connection.sync_connection
         self.guard = guard
         self._dialect = dialect
@@ -62,6 +64,7 @@ class StatementWatch:
         self._locks = None if vendor == "sqlite" else locks  # it has one writer at a time
         self._run_given: Run = self._run
         self._turns: set[str] = set()
+        self._passed: set[str] = set()  # writes that need no second look, unless the call has read
         self._calls = 0
         self._may_wait = True
         self._is_own_statement = False
@@ -69,16 +72,16 @@ class StatementWatch:
 
     @contextmanager
     def listening(self, observe: Callable[[str], object]) -> Iterator[None]:
-        """Enclose the calls of a handler, and add an observer. Raises RepeatBatchError."""
-        self.observers.append(observe)
-        with ExitStack() as listeners:
-            before = (self._connection, "before_cursor_execute", self._before_cursor_execute)
-            event.listen(*before, retval=True)
-            listeners.callback(event.remove, *before)
-            after = (self._connection, "after_cursor_execute", self._after_cursor_execute)
-            event.listen(*after)
-            listeners.callback(event.remove, *after)
+        """Enclose the calls of a handler. Raises RepeatBatchError.
+
+        Args:
+            observe: gets SQL on the handler's thread, and may raise to refuse it.
+        """
+        self._observe = observe
+        try:
             yield
+        finally:
+            self._observe = None
         self._raise_repeat()
 
     @contextmanager
@@ -101,13 +104,14 @@ class StatementWatch:
         finally:
             self._is_own_statement = False
         self._may_wait = False
+        self._passed.clear()
 
     def before(self, sql: Any, values: Any, run: Run, *, many: bool) -> Any:
         """Return the SQL to run in place of a statement. Raises RepeatBatchError."""
-        if self._is_own_statement or not isinstance(sql, str):
+        if self._observe is None or self._is_own_statement or not isinstance(sql, str):
             return sql
-        for observe in self.observers:
-            observe(sql)
+        self.guard.inspect(sql)
+        self._observe(sql)
         if self._locks is None:
             return sql
         if self._turns and _ROLLBACK.match(sql):  # PostgreSQL releases the locks of a savepoint
@@ -139,7 +143,7 @@ class StatementWatch:
         """Call this after each call of the handler. Raises RepeatBatchError."""
         self._raise_repeat()
         self._calls += not failed
-        if self._locks is not None:
+        if self._locks is not None and self._locks.has_read:
             self._locks.call_ended()
 
     def _raise_repeat(self) -> None:
@@ -173,21 +177,69 @@ class StatementWatch:
         finally:
             self._is_own_statement = False
 
-    def _before_cursor_execute(
-        self, _: object, __: object, sql: str, values: Any, *more: Any
-    ) -> Any:
-        if self._locks is not None and _SETS_SESSION.search(sql):
-            # The pool's next user may be the application, so it gets a new connection.
+    def execute(self, cursor: Any, sql: str, values: Any, context: Any, *, many: bool) -> bool:
+        """Take a statement of SQLAlchemy. Return False to leave it to SQLAlchemy to run it."""
+        locks = self._locks
+        if self._observe is None or self._is_own_statement:
+            return False
+        if sql in self._passed and not (locks and locks.has_read):
+            return False
+        sets_session = locks is not None and _SETS_SESSION.search(sql)
+        if sets_session:  # the pool's next user may be the application, so it gets a new connection
             self._connection.connection.invalidate(soft=True)
-        return self.before(sql, values, self._run, many=more[-1]), values
-
-    def _after_cursor_execute(self, _: object, cursor: Any, *more: Any) -> None:
-        context = more[-2]
+        sql = self.before(sql, values, self._run, many=many)
+        # On MySQL, USE changes what a name means, and a write may need probes.
+        if self._vendor != "mysql" and not sets_session and _WRITE.fullmatch(sql):
+            self._passed.add(sql)
+            return False
+        if values is None:
+            context.dialect.do_execute_no_params(cursor, sql, context)
+        else:
+            run = context.dialect.do_executemany if many else context.dialect.do_execute
+            run(cursor, sql, values, context)
         self.after(cursor, may_merge=not isinstance(context.invoked_statement, TextClause | None))
+        return True
 
     def _run(self, sql: str, values: Any) -> Any:
         values = tuple(values) if isinstance(values, list) else values  # a list means many
         return self._connection.exec_driver_sql(sql, values).all()
+
+
+def watch_of(tx: AsyncConnection) -> StatementWatch:
+    """Return the watch of a transaction that handlers are using."""
+    return watches[tx.sync_connection]
+
+
+def listen_to(dialect: Dialect) -> None:
+    """Show an engine's statements and errors to the watches.
+
+    The events of a connection would do, but they make each statement a fifth dearer.
+    """
+    if not event.contains(dialect, "handle_error", _note_error):
+        event.listen(dialect, "handle_error", _note_error)
+        event.listen(dialect, "do_execute", _execute)
+        event.listen(dialect, "do_executemany", _execute_many)
+        event.listen(dialect, "do_execute_no_params", _execute_bare)
+
+
+def _execute(cursor: Any, sql: str, values: Any, context: Any) -> bool:
+    watch = watches.get(context.root_connection)
+    return watch is not None and watch.execute(cursor, sql, values, context, many=False)
+
+
+def _execute_many(cursor: Any, sql: str, values: Any, context: Any) -> bool:
+    watch = watches.get(context.root_connection)
+    return watch is not None and watch.execute(cursor, sql, values, context, many=True)
+
+
+def _execute_bare(cursor: Any, sql: str, context: Any) -> bool:
+    return _execute(cursor, sql, None, context)
+
+
+def _note_error(context: ExceptionContext) -> None:
+    close_failed_cursor(context.original_exception)
+    if (watch := watches.get(context.connection)) is not None:
+        watch.note_error(context.sqlalchemy_exception or context.original_exception)
 
 
 def _table_lock(table: str) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from time import monotonic
 from typing import Any, ClassVar, Final
 
-from sqlalchemy import Connection, event
+from sqlalchemy import Connection
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -83,7 +83,8 @@ class TransactionGuard(ABC):
     async def start(self) -> None:
         """Refuse commits from now on."""
         self.session = self._connection.info.get(SESSION_ID)
-        event.listen(self._connection.sync_connection, "commit", self._refuse_commit)
+        # A listener would make SQLAlchemy look for others at each statement.
+        self._sync._commit_impl = self._refuse_commit
         self._called_s = monotonic()
 
     @property
@@ -133,6 +134,10 @@ class TransactionGuard(ABC):
         if self._error is None or not is_busy(self._error):
             self._error = error
 
+    def passes_at_once(self) -> bool:
+        """Return True if the driver shows that `after_handler` would find nothing."""
+        return False
+
     async def after_handler(self, *, failed: bool) -> None:
         """Check the transaction as `GuardedStore` specifies; usually without a query."""
         connection, error, self._error = self._sync, self._error, None
@@ -162,9 +167,7 @@ class TransactionGuard(ABC):
 
     async def stop(self) -> None:
         """Allow the transaction to end."""
-        connection = self._connection.sync_connection
-        if event.contains(connection, "commit", self._refuse_commit):
-            event.remove(connection, "commit", self._refuse_commit)
+        vars(self._sync).pop("_commit_impl", None)
 
     async def commit(self) -> None:
         """Commit the transaction."""
@@ -195,10 +198,10 @@ class TransactionGuard(ABC):
             return e
         return None
 
-    def _refuse_commit(self, connection: Connection) -> None:
+    def _refuse_commit(self) -> None:
         self._ended = True
         # SQLAlchemy now considers the transaction ended, and would not roll it back.
-        self._roll_back(connection)
+        self._roll_back(self._sync)
         raise HandlerMisuseError(ENDED)
 
     def _roll_back(self, connection: Connection) -> None:

@@ -49,7 +49,6 @@ class Writes:
         self._forbidden = forbidden
         self._uses: dict[str, Use] = {}
         self._sources: set[str] = set()
-        self._noted: set[str] = set()
 
     @property
     def uses(self) -> dict[str, Use]:
@@ -61,14 +60,9 @@ class Writes:
 
     def note(self, sql: str) -> None:
         """Take a statement before it runs. Raises SetupError."""
-        if sql in self._noted:
-            return
-        is_short = len(sql) <= _LONGEST_CACHED
-        parse = _parse_cached if is_short else _parse
+        parse = _parse_cached if len(sql) <= _LONGEST_CACHED else _parse
         tables, use, sources, removes, enters = parse(sql, self._vendor)
-        if enters:  # the same names now mean other tables
-            self.entered = enters
-            self._noted.clear()
+        self.entered = enters or self.entered
         self.removes |= removes
         self._sources |= sources
         for name in tables:
@@ -77,8 +71,6 @@ class Writes:
                 self.refusal = not_transactional(table)
                 raise self.refusal
             self._uses[table] = max(use, self._uses.get(table, use))
-        if is_short:
-            self._noted.add(sql)
 
 
 def not_transactional(table: str, then: str = "") -> SetupError:

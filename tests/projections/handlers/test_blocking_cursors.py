@@ -2,6 +2,7 @@
 
 import pytest
 from sqlalchemy import text
+from sqlalchemy.exc import DataError
 
 from bridge.projections import SqlStore
 from tests.projections.handlers.test_handlers import ALL, INSERT, Model, project
@@ -42,3 +43,25 @@ def test_a_repeated_query_follows_the_time_zone(model):
 
     project(handler, SqlStore(model.url))
     assert hours == [12 + n for n in ALL]
+
+
+@pytest.mark.parametrize("model", POSTGRES[:1], indirect=True)
+def test_a_prepared_write_counts_converts_and_fails_like_any_other(model):
+    change = text("UPDATE applied SET n = n + 0 / :divisor WHERE n = :n")
+    counts = []
+
+    def handler(event, tx):
+        n = event.sequence_nr
+        tx.execute(INSERT, {"n": n})
+        values = [{"divisor": 1, "n": n}] * 8 + [
+            {"divisor": 1, "n": -1},
+            {"divisor": 2**40, "n": n},
+        ]
+        counts.append([tx.execute(change, row).rowcount for row in values])
+        with pytest.raises(DataError, match="division by zero"), tx.begin_nested():
+            tx.execute(change, {"divisor": 0, "n": n})
+        assert tx.execute(change, values[0]).rowcount == 1
+
+    project(handler, SqlStore(model.url))
+    assert counts == [[1] * 8 + [0, 1]] * len(ALL)
+    assert model.applied() == ALL

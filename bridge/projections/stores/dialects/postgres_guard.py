@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from time import monotonic
 from typing import Any, Final
 
 from bridge.projections.stores.errors import code_of, is_busy
@@ -31,7 +32,7 @@ COMMIT AND CHAIN;
 SELECT {limit_idle}, pg_advisory_xact_lock({number});
 SELECT pg_advisory_unlock({number})
 """
-_PSYCOPG_IDLE, _PSYCOPG_IN_ERROR = 0, 3
+_PSYCOPG_IDLE, _PSYCOPG_IN_TRANSACTION, _PSYCOPG_IN_ERROR = 0, 2, 3
 
 # A routine can catch a lock time-out, and so hide that it has left work undone. WHEN OTHERS lets a
 # statement time-out pass, so that ends the waits in a database with such a routine. It is the
@@ -97,6 +98,14 @@ class PostgresGuard(TransactionGuard):
         if self._limits_statements and code_of(error) == _CANCELED:
             return SmallerBatchesError(calls)  # the statement may just be slow
         return super().gives_way(error, calls)
+
+    def passes_at_once(self) -> bool:
+        pgconn = getattr(self._driver, "pgconn", None)
+        if pgconn is None or self._error or self._ended or self.is_overdue:
+            return False
+        self._called_s = monotonic()
+        is_outermost = self._sync.in_transaction() and not self._sync.in_nested_transaction()
+        return bool(is_outermost and pgconn.transaction_status == _PSYCOPG_IN_TRANSACTION)
 
     def take_table_turn(self, number: int, run: Run) -> bool:
         run(f"SELECT pg_advisory_xact_lock({number})", None)
