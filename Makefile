@@ -97,11 +97,11 @@ lint: $(VENV)/.ready
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
-# Four workers, because most tests wait for servers. They run in the order of the files
-# (tests/conftest.py groups them): otherwise the longest files, which have few tests, would come last.
+# Four workers, because most tests wait for servers. They run in the order and the groups of
+# tests/conftest.py: otherwise the longest files, which have few tests, would come last.
 # A test is run again (RERUN) only if a server did not start. Ignored folders have own targets.
 WORKERS ?= 4
-PYTEST = $(BIN)/pytest -raR -n $(WORKERS) --dist loadgroup --no-loadscope-reorder \
+PYTEST = $(BIN)/pytest -raR --durations 25 -n $(WORKERS) --dist loadgroup --no-loadscope-reorder \
   --reruns 1 --only-rerun ServerStartError \
   --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster --ignore tests/versions \
   --ignore tests/consumers
@@ -114,10 +114,15 @@ compiled: $(VENV)/.ready
 prepared: python
 	@$(MAKE) --no-print-directory -j3 servers lint compiled
 
+# Servers and tests create, flush and delete many files, so they keep them in memory if 8 GB are free there and
+# programs may run from it. Tests crash processes, never the machine: a disk would show them nothing more.
+IN_MEMORY = $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null \
+  | awk '{ fits = $$1 > 8e9 && !/noexec/ } END { if (fits) print "TMPDIR=/dev/shm" }')
+
 # Properties get the same examples each time, and commands are forked (tests/hostile/launching.py);
 # `test-full` draws new examples, and starts an interpreter for each command.
 # With bytecode, pytest need not rewrite every test module again in each worker and each tier.
-EVERYDAY = PYTHONDONTWRITEBYTECODE= BRIDGE_TEST_FORK=1 $(PYTEST) --hypothesis-seed 0
+EVERYDAY = $(if $(TMPDIR),,$(IN_MEMORY)) PYTHONDONTWRITEBYTECODE= BRIDGE_TEST_FORK=1 $(PYTEST) --hypothesis-seed 0
 
 test-fast: WORKERS = auto
 test-fast: compiled

@@ -24,7 +24,7 @@ chart-tools: setup
 	$(BIN)/python -m tests.chart.tools '$(CHART_TOOLS)'
 
 test-chart: chart-tools
-	PATH="$(CHART_TOOLS):$$PATH" $(BIN)/pytest -raR -n 2 --dist loadgroup \
+	PATH="$(CHART_TOOLS):$$PATH" $(BIN)/pytest -raR --durations 10 -n 2 --dist loadgroup \
 	  --reruns 1 --only-rerun ServerStartError tests/chart $(wildcard tests/monitoring)
 
 # The chart and the image on a real one-node Kubernetes. Needs root on Debian 12; not part of CI.

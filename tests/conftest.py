@@ -80,7 +80,10 @@ _SHARED_POSTGRES = {
 _DEAR_SERVERS = ("apicurio", "cassandra", "fragile_kafka")
 # Each of these tests starts a cluster. Two at once starve every other test on two cores.
 _CLUSTER_TESTS = ("tests/chaos/", "tests/failover/", "tests/integration/test_cassandra_cluster.py")
-_WITH_OWN_BROKERS = ("tests/chaos/", "tests/integration/test_missing_markers.py")
+_WITH_OWN_BROKERS = ("tests/chaos/test_chaos.py", "tests/integration/test_missing_markers.py")
+
+# These have few and long tests. At their place in the alphabet they would end after all others.
+_FIRST = ("tests/simulation/", "tests/upgrade/")
 
 _THREADS_IN_USE = pytest.StashKey[int]()
 _SPARE_THREADS = 50
@@ -107,6 +110,7 @@ def pytest_report_header() -> list[str]:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """Group tests on one worker by file, or by server if that is expensive to start."""
+    items.sort(key=lambda item: not item.nodeid.startswith(_FIRST))
     for item in items:
         file = item.nodeid.partition("::")[0]
         dear = (name for name in _DEAR_SERVERS if name in item.fixturenames)
@@ -117,9 +121,15 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
             item.add_marker(pytest.mark.xdist_group(group))
 
 
-def pytest_collection_finish() -> None:
-    """Exclude the collected modules and tests from later garbage collections."""
-    gc.freeze()
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep the garbage collector off the modules and tests, which live until the end."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -30,8 +30,14 @@ _LOADED = [
     "bridge.journals.postgres.polling.journal",
     "bridge.journals.postgres.polling.outbox",
     "bridge.journals.postgres.wal.factory",
+    "bridge.journals.sqlite.factory",
     "bridge.kafka.produce.bulk.publisher",
+    "bridge.ops.reanchor.reanchorer",
+    "bridge.ops.verify.run",
     "bridge.relay.factory",
+    "bridge.relay.process.gate",
+    "bridge.relay.process.memory_tuning",
+    "bridge.relay.process.supervisor",
     "sqlalchemy.dialects.mysql",
 ]
 
@@ -101,7 +107,10 @@ class _Forked:
 def _become_bridge(
     arguments: Sequence[str], environment: Mapping[str, str], out: Path, err: Path
 ) -> None:
-    gc.freeze()  # a collection would copy every page that is shared with the parent
+    # A collection would copy every page that is shared with the parent. The command asks for one at
+    # its exit, which would take as long as a short relay's work.
+    gc.freeze()
+    gc.unfreeze = lambda: None
     os.chdir(_ROOT)
     os.environ.clear()
     os.environ.update(environment)

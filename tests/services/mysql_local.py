@@ -68,7 +68,9 @@ def local_mariadb(
     """A started server with a data folder of its own, from locally installed binaries."""
     user = "mysql" if os.geteuid() == 0 else None  # the server refuses to run as root
     port = reserve_port()
-    folder = scratch_folder("mariadb", owner=user)
+    # In /dev/shm MariaDB maps its redo log, so that even unflushed commits would survive a kill.
+    flushes_rarely = "innodb-flush-log-at-trx-commit" in (settings or {})
+    folder = scratch_folder("mariadb", owner=user, on_disk=flushes_rarely)
     # Ignore the machine's own configuration: it may belong to a server in use.
     common = ["--no-defaults", *_folder_options(folder), *([f"--basedir={base}"] if base else [])]
     install = ["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve"]

@@ -4,7 +4,6 @@ import fcntl
 import os
 import random
 import socket
-import tempfile
 from pathlib import Path
 
 __all__ = ["ReservedPort", "reserve_port"]
@@ -12,6 +11,7 @@ __all__ = ["ReservedPort", "reserve_port"]
 _FIRST_PORT = 15_000
 _LAST_PORT = 29_999  # outgoing connections take theirs from 32768 on
 _TRIES = 500
+_LOCKS = Path("/tmp/bridge-test-ports")  # the same for all runs, whatever their TMPDIR
 
 
 class ReservedPort:
@@ -54,11 +54,10 @@ def _can_bind(number: int) -> bool:
 
 def reserve_port() -> ReservedPort:
     """A random free port of 127.0.0.1, ours until it is released."""
-    folder = Path(tempfile.gettempdir(), "bridge-test-ports")
-    folder.mkdir(mode=0o777, exist_ok=True)
+    _LOCKS.mkdir(mode=0o777, exist_ok=True)
     for _ in range(_TRIES):
         number = random.randint(_FIRST_PORT, _LAST_PORT)
-        fd = _lock(folder / str(number))
+        fd = _lock(_LOCKS / str(number))
         if fd is None:
             continue
         if _can_bind(number):

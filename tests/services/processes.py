@@ -65,11 +65,15 @@ def _order(line: str) -> None:
     pipe.flush()
 
 
-def scratch_folder(prefix: str, owner: str | None = None) -> Path:
-    """A new temporary folder, removed with the test run; `owner` is a user name."""
+def scratch_folder(prefix: str, owner: str | None = None, *, on_disk: bool = False) -> Path:
+    """A new temporary folder, removed with the test run; `owner` is a user name.
+
+    Args:
+        on_disk: ignore ``TMPDIR``, which may be in memory.
+    """
     for hook in start_hooks:
         hook(prefix)
-    folder = Path(tempfile.mkdtemp(prefix=f"bridge-{prefix}-"))
+    folder = Path(tempfile.mkdtemp(prefix=f"bridge-{prefix}-", dir="/var/tmp" if on_disk else None))
     if owner is not None:
         shutil.chown(folder, user=owner)
     _order(f"remove {folder}")

@@ -104,11 +104,11 @@ _ONCE_FAILED = {
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
 _FIRST_SEEDS = {
-    "commits-during-a-reset": 13,
+    "commits-during-a-reset": 10,
     "cursor-kept-across-producers": 15,
     "cursor-read-up-to-stable-offset": 12,
     "cut-transaction-not-put-back": 2,
-    "ids-given-up-without-second-read": 10,
+    "ids-given-up-without-second-read": 53,
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
     "log-position-not-advanced": 93,
