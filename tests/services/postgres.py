@@ -147,6 +147,7 @@ def postgres_settings(port: int, extra: Mapping[str, str] | None = None) -> dict
         "port": str(port),
         "unix_socket_directories": "",
         "wal_level": "logical",
+        "max_slot_wal_keep_size": "100GB",  # `bridge init` refuses a slot without a limit
         "max_prepared_transactions": "20",
         "max_connections": "200",
         # Each WAL reader takes one of each, and readers that have just exited still hold theirs.
