@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 from uuid import uuid4
 
 import pytest
@@ -16,7 +17,7 @@ from bridge.projections.stores.control import DeadLetter
 from bridge.testing import make_events
 from bridge.writer import Event
 from tests.integration.outbox_stage import OutboxStage
-from tests.projections.shop import catch_up
+from tests.projections.shop import catch_up, soon
 from tests.projections.stores.databases import SERVERS, run_sql, url_of
 
 _COLUMNS = {"id": "id", "persistence_id": "k", "tags": "orders", "payload": "payload"}
@@ -66,13 +67,18 @@ def test_a_wait_ends_when_its_row_is_applied(tmp_path, database_url, kafka, app,
         stage.bridge.call("relay", "--until-caught-up")
         catch_up(worker, load_config(stage.bridge.config, {}))
 
+    async def claim():
+        async with worker.running(load_config(stage.bridge.config, {})):
+            marks = partial(stage.sql, "SELECT 1 FROM bridge_projection_late")
+            await soon(partial(asyncio.to_thread, marks), "the worker has claimed")
+
     install()
     if ordering == "snapshot":  # only the log's records have the id by default
         apply(20)
         with pytest.raises(TimeoutError, match=r"columns\.headers"):
             elsewhere.wait_for_sync("anna", 1, timeout=2)
         run_sql(database_url, "DELETE FROM bridge_projection_late")  # as in an earlier release
-        catch_up(worker, load_config(stage.bridge.config, {}))
+        asyncio.run(claim())
         with pytest.raises(TimeoutError):
             elsewhere.wait_for_sync("anna", 1, timeout=0.5)
         install(headers=["id"])

@@ -72,7 +72,9 @@ class HandlerCaller:
             return
         token = stays_in_loop.set(True) if self._needs_loop else None
         try:
-            if self._wraps_plain or self._wraps_async:
+            if self._wraps_plain:  # it stays on this thread
+                result = await self._handler(event, tx)
+            elif self._wraps_async:
                 result = self._handler(event, tx)
             elif type(tx) is AsyncConnection and is_off_loop():  # the usual case, in fewer calls
                 result = self._call_plain(event, tx, tx.sync_connection)

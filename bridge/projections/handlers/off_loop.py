@@ -6,7 +6,6 @@ The marks of such a greenlet are internal, so pyproject.toml bounds SQLAlchemy's
 """
 
 import asyncio
-import inspect
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import nullcontext, suppress
@@ -145,7 +144,7 @@ class _Call:
             try:
                 result = self._resolve(request)
             except BaseException as e:  # noqa: BLE001 - the function gets it
-                if inspect.iscoroutine(request) and not request.cr_suspended:
+                if getattr(request, "cr_await", True) is None:  # also asyncmy's compiled coroutines
                     request.close()  # it may never have started
                 request = child.throw(e)
             else:
