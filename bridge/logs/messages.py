@@ -16,6 +16,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "check_failed": "A background check of the service port has failed.",
     "unavailable": "A server is unavailable; retrying.",
     "url_file_unusable": "The journal's url_file cannot be used now; its previous URL is used.",
+    "init_notes_deletions": "`init` has noted so many deleted entities, and goes on.",
     "init_waits_for_appends": "`init` waits to tell deleted entities from those being written.",
     # Relays and their group
     "leads": "This relay leads these shards.",

@@ -1,7 +1,7 @@
 """Contract tests for stores without an order whose application deletes events after snapshots.
 
-Subclasses provide the fixture `subject`, with `compact(pid, last)`, and with `init_again()`, which
-acts as a first `bridge init`.
+Subclasses provide the fixture `subject`, with `compact(pid, last)`, with `undelete(pid, last)`,
+which lowers the recorded deletion, and with `init_again()`, which acts as a first `bridge init`.
 """
 
 from collections import Counter
@@ -76,6 +76,16 @@ class DeletedBeforeInitContract:
         relay.catch_up()
         assert (relay.published, relay.reported) == ([("kept", 5), ("wiped", 5)], [])
         assert (relay.position.tally.deleted, relay.position.tally.given_up) == (0, 0)
+
+    def test_the_notes_of_init_hide_no_event_that_a_restore_has_brought_back(self, subject):
+        subject.commit(*_history("p", 1, 5))
+        subject.compact("p", 4)
+        subject.init_again()
+        subject.undelete("p", 2)
+        subject.commit(*_history("p", 3, 4))
+        relay = _Relay(subject)
+        relay.catch_up()
+        assert (relay.published, relay.reported) == (_history("p", 3, 5), [])
 
 
 class RecordedDeletionsContract(DeletedBeforeInitContract):

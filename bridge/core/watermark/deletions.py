@@ -49,11 +49,12 @@ NO_DELETIONS = KnownDeletions({}, 0, math.inf)
 def deleted_before_start(deletion: Deletion, head: PublishedHead, *, has_baseline: bool) -> int:
     """Return the sequence number up to which an entity's deleted events are no loss.
 
-    If `bridge init` has noted nothing, as in 1.0.0, the relay's first sweep takes its place.
+    If `bridge init` has noted nothing, as in 1.0.0, the relay's first sweep takes its place. A note
+    above the present deletion is from before a restore, and the store has those events again.
     """
     if has_baseline or head.last:
         return 0
-    return deletion.to if deletion.at_init is None else deletion.at_init
+    return deletion.to if deletion.at_init is None else min(deletion.at_init, deletion.to)
 
 
 class DeletedEvents:
@@ -94,7 +95,7 @@ class DeletedEvents:
         for pid, first, last in ranges:
             deletion = deletions.by_entity.get(pid)
             skipped = 0
-            if deletion is not None and deletion.at_init is not None:
+            if deletion is not None and deletion.at_init is not None and deletion.is_recorded:
                 skipped = deleted_before_start(
                     deletion, heads[pid], has_baseline=scan_time.has_baseline
                 )

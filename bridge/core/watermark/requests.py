@@ -156,10 +156,12 @@ class Deletion(NamedTuple):
 
     Attributes:
         at_init: that number when `bridge init` first ran; None if it has noted no deletions.
+        is_recorded: False if only that note shows the deletion. A restore may have undone it.
     """
 
     to: int
     at_init: int | None = None
+    is_recorded: bool = True
 
 
 @dataclass(frozen=True, slots=True)

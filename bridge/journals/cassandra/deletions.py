@@ -1,10 +1,12 @@
 """The deletions of third-party journals in Cassandra, and their state at `bridge init`."""
 
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Any
+from zlib import crc32
 
 from cassandra import ReadFailure
 from cassandra.cluster import ResponseFuture, Session
@@ -16,7 +18,7 @@ from bridge.journals.watermark.events import deleted_number
 from bridge.logs import get_logger
 from bridge.writer.cassandra.driver import bound
 
-__all__ = ["CassandraDeletions", "notes_key"]
+__all__ = ["CassandraDeletions", "notes_partitions"]
 
 _log = get_logger("bridge.journals.cassandra")
 
@@ -27,16 +29,23 @@ _KEYS_PER_QUERY = 20
 """Larger lists of keys can violate a server's guardrails."""
 
 _COMPLETE = ""
-"""The key of the row that marks the notes as complete. No entity has this id."""
+"""The key of the row that marks the notes as complete. No entity has this id.
+
+Its value is the number of further partitions that hold the notes. With 0 they are in its own.
+"""
+
+_PARTITIONS = 64
+"""So that the notes of 100 million entities keep each below Cassandra's advised 100 MB."""
 
 _APPEND_LIMIT_MS = 60_000
 """An append of actor-ts that reserved its numbers this long ago has ended."""
 
 
-def notes_key(relay: tuple[str, str]) -> tuple[str, str]:
-    """Return the partition of `bridge_state` for the deletions at `bridge init`."""
+def notes_partitions(relay: tuple[str, str]) -> list[tuple[str, str]]:
+    """Return the partitions of `bridge_state` for the deletions at `init`, the marker's first."""
     app, journal = relay
-    return app, f"{journal}/deleted"
+    own = f"{journal}/deleted"
+    return [(app, own), *((app, f"{own}/{number}") for number in range(_PARTITIONS))]
 
 
 class CassandraDeletions:
@@ -47,36 +56,39 @@ class CassandraDeletions:
     """
 
     def __init__(self, relay: tuple[str, str], session: Session, table: CassandraTable) -> None:
-        self._notes = notes_key(relay)
+        self._marker, *self._partitions = notes_partitions(relay)
+        self._spread: int | None = None
         self._session = session
         self._table = table
 
     def read(self, persistence_ids: Sequence[str]) -> DeletionsRead:
         with cassandra_errors("querying deleted events"):
             if not self._table.is_akka:
-                noted = self._noted(persistence_ids)
-                return DeletionsRead({pid: Deletion(to, to) for pid, to in noted.items()})
-            rows = self._by_keys(self._table.statement("deleted"), (), persistence_ids)
+                noted = self._noted(persistence_ids) or {}
+                return DeletionsRead({pid: Deletion(to, to, False) for pid, to in noted.items()})
+            rows = self._by_keys(self._table.statement("deleted"), {(): persistence_ids})
             deleted = {pid: number for pid, to in rows if (number := deleted_number(to))}
-            noted = self._noted([_COMPLETE, *deleted]) if deleted else {}
-        default = 0 if _COMPLETE in noted else None
+            at_init = self._noted(list(deleted)) if deleted else None
+        noted, default = ({}, None) if at_init is None else (at_init, 0)
         return DeletionsRead(
             {pid: Deletion(to, noted.get(pid, default)) for pid, to in deleted.items()}
         )
 
     def note_at_init(self) -> None:
         """Note each entity's deletion, unless an earlier `bridge init` has done so."""
-        if self._noted([_COMPLETE]):
+        if self._noted([]) is not None:
             return
         entities = self._session.execute(self._table.statement("metadata"))
         deleted = entities if self._table.is_akka else self._before_first_events(entities)
         for some in _batches(deleted, _AT_ONCE):
             pending = [
-                self._note(pid, number) for pid, to in some if (number := deleted_number(to))
+                self._note(self._partition_of(pid, _PARTITIONS), pid, number)
+                for pid, to in some
+                if (number := deleted_number(to))
             ]
             for response in pending:
                 response.result()
-        self._note(_COMPLETE, 0).result()
+        self._note(self._marker, _COMPLETE, _PARTITIONS).result()
 
     def _before_first_events(self, entities: Iterable[Any]) -> Iterator[tuple[str, int]]:
         """Yield the sequence number before the first event of each entity of actor-ts.
@@ -120,17 +132,36 @@ class CassandraDeletions:
     def _first_in(self, pid: str, partition: int) -> ResponseFuture:
         return self._send(self._table.statement("first"), pid, partition)
 
-    def _note(self, pid: str, number: int) -> ResponseFuture:
-        return self._send(self._table.state("write"), *self._notes, pid, str(number))
+    def _note(self, partition: tuple[str, str], pid: str, number: int) -> ResponseFuture:
+        return self._send(self._table.state("write"), *partition, pid, str(number))
 
-    def _noted(self, keys: Sequence[str]) -> dict[str, int]:
-        rows = self._by_keys(self._table.state("read_keys"), self._notes, keys)
-        return {key: int(value) for key, value in rows}
+    def _noted(self, persistence_ids: Sequence[str]) -> dict[str, int] | None:
+        """Return the notes of these entities; None unless `bridge init` has completed them."""
+        query = self._table.state("read_keys")
+        if self._spread is None:
+            for _, value in self._by_keys(query, {self._marker: [_COMPLETE]}):
+                self._spread = int(value)
+        if self._spread is None:
+            return None
+        keys: dict[tuple[str, ...], list[str]] = defaultdict(list)
+        for pid in persistence_ids:
+            keys[self._partition_of(pid, self._spread)].append(pid)
+        return {pid: int(value) for pid, value in self._by_keys(query, keys)}
 
-    def _by_keys(self, statement: str, values: Sequence[str], keys: Sequence[str]) -> Iterator[Any]:
-        """Yield the rows of a query whose last parameter is a list of keys."""
-        for lists in _batches(_batches(keys, _KEYS_PER_QUERY), _AT_ONCE):
-            for response in [self._send(statement, *values, some) for some in lists]:
+    def _partition_of(self, pid: str, spread: int) -> tuple[str, str]:
+        return self._partitions[crc32(pid.encode()) % spread] if spread else self._marker
+
+    def _by_keys(
+        self, statement: str, keys: Mapping[tuple[str, ...], Sequence[str]]
+    ) -> Iterator[Any]:
+        """Yield the rows of a query for lists of keys, each after the query's other parameters."""
+        queries = (
+            (*values, some)
+            for values, listed in keys.items()
+            for some in _batches(listed, _KEYS_PER_QUERY)
+        )
+        for together in _batches(queries, _AT_ONCE):
+            for response in [self._send(statement, *values) for values in together]:
                 yield from response.result()
 
     def _send(self, statement: str, *values: object) -> ResponseFuture:

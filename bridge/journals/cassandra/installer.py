@@ -7,7 +7,7 @@ from functools import partial
 from cassandra.cluster import Session
 
 from bridge.errors import UnavailableError
-from bridge.journals.cassandra.deletions import CassandraDeletions, notes_key
+from bridge.journals.cassandra.deletions import CassandraDeletions, notes_partitions
 from bridge.journals.cassandra.inspect import has_table, inspect, wrong_columns
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
@@ -53,8 +53,8 @@ class CassandraInstaller(Installer):
         _refuse_role(relay_role)
         app, journal = (part.replace("'", "''") for part in self._relay)
         state = f"{self._table.keyspace}.bridge_state"
-        partitions = f"app = '{app}' AND journal IN ('{journal}', '{notes_key((app, journal))[1]}')"
-        forget = f"DELETE FROM {state} WHERE {partitions}"
+        names = "', '".join([journal, *(name for _, name in notes_partitions((app, journal)))])
+        forget = f"DELETE FROM {state} WHERE app = '{app}' AND journal IN ('{names}')"
         drop = self._table.state("drop") + " -- only if it is empty"
         return [*self._drops(drop_events=drop_events), forget, drop]
 
@@ -71,8 +71,9 @@ class CassandraInstaller(Installer):
         with self._session() as session:
             if not has_table(session, self._table, "bridge_state"):
                 return
-            for partition in (self._relay, notes_key(self._relay)):
-                session.execute(session.prepare(self._table.state("forget")), partition)
+            forget = session.prepare(self._table.state("forget"))
+            for partition in (self._relay, *notes_partitions(self._relay)):
+                session.execute(forget, partition)
             empty = session.execute(self._table.state("others")).one() is None
         if empty:
             self._change(self._table.state("drop"))

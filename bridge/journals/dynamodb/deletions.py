@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from typing import Any, Final
 
+from boto3.dynamodb.table import BatchWriter
 from botocore.exceptions import ClientError
 
 from bridge.core.watermark.requests import Deletion, DeletionsRead
@@ -13,16 +14,24 @@ from bridge.journals.dynamodb.event_reader import DynamodbEventReader
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.sweep import AFTER_ALL
 from bridge.journals.dynamodb.table import DynamodbTable
+from bridge.logs import get_logger
 from bridge.writer.aws_errors import dynamodb_errors, error_code
 from bridge.writer.dynamodb.items import Item
 
 __all__ = ["DeletionNotes", "DynamodbDeletions"]
 
+_log = get_logger("bridge.journals.dynamodb")
+
 _MAX_TABLE_NAME_LENGTH: Final = 255
 _SCANNED_AT_ONCE: Final = 1_000
+_WRITTEN_AT_ONCE: Final = 25  # the limit of BatchWriteItem
+_PAGES_PER_REPORT: Final = 50
 
 _COMPLETE: Final = ("bridge", 1)
 """The key of the item that marks the notes as complete. All notes have sequence number 0."""
+
+_PROGRESS: Final = ("bridge", 2)
+"""The key of the item whose `after` is the last entity that an attempt has scanned and noted."""
 
 _OUT_OF_REACH: Final = ("ResourceNotFoundException", "AccessDeniedException")
 """A policy that names only the journal's table must keep working, so a denial is no error."""
@@ -63,14 +72,24 @@ class DeletionNotes:
         return 0 if note is None else self.table.last_number(note)
 
     def write(self) -> None:
-        """Fill the table. After an interrupted attempt, this overwrites all of its notes."""
+        """Fill the table, from where an interrupted attempt has ended."""
+        progress, noted = self._read(*_PROGRESS), 0
+        pages = self._recorded_deletions(progress["after"]["S"] if progress else None)
         with ThreadPoolExecutor(AT_ONCE, "dynamodb") as threads:
-            for deletions in self._recorded_deletions():
-                list(threads.map(self._put, deletions))
-        self._put(self.table.key_of(*_COMPLETE))
+            for page, (deletions, after) in enumerate(pages, 1):
+                starts = range(0, len(deletions), _WRITTEN_AT_ONCE)
+                list(
+                    threads.map(self._put, (deletions[at : at + _WRITTEN_AT_ONCE] for at in starts))
+                )
+                noted += len(deletions)
+                if after is not None:
+                    self._put([self.table.key_of(*_PROGRESS) | {"after": {"S": after}}])
+                if page % _PAGES_PER_REPORT == 0:
+                    _log.info("init_notes_deletions", entities=noted)
+        self._put([self.table.key_of(*_COMPLETE)])
 
-    def _recorded_deletions(self) -> Iterator[list[Item]]:
-        """Yield the journal's items that have `deletedTo`, page by page."""
+    def _recorded_deletions(self, after: str | None) -> Iterator[tuple[list[Item], str | None]]:
+        """Yield each page's items with `deletedTo`, and its last entity unless the table ends."""
         journal = self._journal
         request: dict[str, Any] = {
             "TableName": journal.name,
@@ -80,16 +99,19 @@ class DeletionNotes:
             "ExpressionAttributeNames": {"#entity": journal.entity, "#number": journal.number},
         }
         while True:
-            page = self._client.scan(**request)
-            yield [item for item in page["Items"] if "deletedTo" in item]
-            if "LastEvaluatedKey" not in page:
-                return
             # Item 0 is an entity's first, so the rest of its events need not be read.
-            persistence_id, _ = journal.key(page["LastEvaluatedKey"])
-            request["ExclusiveStartKey"] = journal.key_of(persistence_id, AFTER_ALL)
+            if after is not None:
+                request["ExclusiveStartKey"] = journal.key_of(after, AFTER_ALL)
+            page = self._client.scan(**request)
+            after = journal.key(page["LastEvaluatedKey"])[0] if "LastEvaluatedKey" in page else None
+            yield [item for item in page["Items"] if "deletedTo" in item], after
+            if after is None:
+                return
 
-    def _put(self, item: Item) -> None:
-        self._client.put_item(TableName=self.table.name, Item=item)
+    def _put(self, items: Sequence[Item]) -> None:
+        with BatchWriter(self.table.name, self._client) as writer:  # it repeats unprocessed items
+            for item in items:
+                writer.put_item(item)
 
     def _read(self, persistence_id: str, number: int) -> Item | None:
         key = self.table.key_of(persistence_id, number)

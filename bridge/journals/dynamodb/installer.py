@@ -3,9 +3,11 @@
 import json
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from typing import Any
+
+from botocore.exceptions import ClientError
 
 from bridge.journals.dynamodb.clients import Clients
 from bridge.journals.dynamodb.deletions import DeletionNotes
@@ -20,7 +22,7 @@ from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
 from bridge.journals.watermark.install import noting_deletions
-from bridge.writer.aws_errors import dynamodb_errors
+from bridge.writer.aws_errors import dynamodb_errors, error_code
 from bridge.writer.dynamodb.items import HEADS_INDEX
 
 __all__ = ["DynamodbInstaller"]
@@ -33,9 +35,9 @@ STREAM_TAG = "bridge-stream"
 _STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
 
 _ALLOW_NOTES = (
-    "allow Scan on table {table}, and CreateTable, DescribeTable, GetItem and PutItem on the "
-    "tables {table}.bridge_state.*, and run `bridge init` again. The relay needs GetItem on those "
-    "tables too"
+    "allow Scan on table {table}, and CreateTable, DescribeTable, GetItem and BatchWriteItem on "
+    "the tables {table}.bridge_state.*, and run `bridge init` again. The relay needs GetItem on "
+    "those tables too"
 )
 
 
@@ -124,7 +126,9 @@ class DynamodbInstaller(Installer):
         found = describe(client, self._table)
         if self._table.layout == "bridge":
             return [drop(self._table)]
-        tags = client.list_tags_of_resource(ResourceArn=found.arn)["Tags"]
+        tags = []
+        with _unless_local():
+            tags = client.list_tags_of_resource(ResourceArn=found.arn)["Tags"]
         ours = any(tag["Key"] == STREAM_TAG for tag in tags)
         changes = stream_off(self._table, found) if ours else []
         notes = self._notes(client)
@@ -144,7 +148,8 @@ class DynamodbInstaller(Installer):
     def _send(self, client: Any, changes: Sequence[Change]) -> None:
         """Apply the changes, waiting for each to complete."""
         for change in changes:
-            change.send(client)
+            with _unless_local() if change.operation == "tag-resource" else nullcontext():
+                change.send(client)
             if change.operation == "delete-table":
                 _wait(client, "table_not_exists", change.request["TableName"])
             else:
@@ -190,6 +195,16 @@ class DynamodbInstaller(Installer):
         refuse_role(relay_role, "DynamoDB", "grant access in an IAM policy")
         with closing(Clients(self._url)) as clients, dynamodb_errors(f"table {self._table.name}"):
             yield clients.tables
+
+
+@contextmanager
+def _unless_local() -> Iterator[None]:
+    """Skip a request about tags on DynamoDB Local, which has none."""
+    try:
+        yield
+    except ClientError as e:
+        if error_code(e) != "UnknownOperationException":
+            raise
 
 
 def _wait(client: Any, waiter: str, table_name: str) -> None:

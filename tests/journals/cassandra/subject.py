@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from cassandra.util import uuid_from_time
 
-from bridge.journals.cassandra.deletions import notes_key
+from bridge.journals.cassandra.deletions import notes_partitions
 from bridge.journals.cassandra.installer import CassandraInstaller
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import CassandraTable
@@ -106,9 +106,8 @@ class CassandraSubject(UnorderedSubject):
 
     def init_again(self) -> None:
         """Drop what `bridge init` has noted, without the slow change of the schema."""
-        self.run(
-            "DELETE FROM {}.bridge_state WHERE app = %s AND journal = %s", *notes_key((APP, NAME))
-        )
+        for partition in notes_partitions((APP, NAME)):
+            self.run("DELETE FROM {}.bridge_state WHERE app = %s AND journal = %s", *partition)
         self.installer().install(None)
 
     def compact(self, pid: str, last: int) -> None:
@@ -116,6 +115,10 @@ class CassandraSubject(UnorderedSubject):
         for partition in range(last // _PARTITION_SIZE + 1):
             where = "persistence_id = %s AND partition_nr = %s AND sequence_nr <= %s"
             self.run(f"DELETE FROM {{}}.{self.events} WHERE {where}", pid, partition, last)
+
+    def undelete(self, pid: str, last: int) -> None:
+        if self.table.is_akka:
+            self.run("UPDATE {}.metadata SET deleted_to = %s WHERE persistence_id = %s", last, pid)
 
     def _raise_to(self, table: str, column: str, pid: str, number: int) -> None:
         """Use the number as the write timestamp, so that the highest one wins."""

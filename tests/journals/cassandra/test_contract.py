@@ -12,6 +12,7 @@ from tests.contracts.journal_deleting import (
     RecordedDeletionsContract,
     published_without_loss,
 )
+from tests.contracts.journal_subject import APP, NAME
 from tests.contracts.journal_unordered import UnorderedJournalContract
 from tests.journals.cassandra.subject import (
     SUBJECTS,
@@ -54,6 +55,14 @@ class TestDeletionsOfActorTs(DeletedBeforeInitContract):
     def subject(self, cassandra, cassandra_url):
         with closing(ActorTsSubject(cassandra, cassandra_url)) as subject:
             yield subject
+
+    def test_notes_in_one_partition_are_read_as_they_are(self, subject):
+        subject.init_again()
+        subject.commit(("p", 4))
+        insert = "INSERT INTO {}.bridge_state (app, journal, key, value) VALUES (%s, %s, %s, %s)"
+        for key, value in (("", "0"), ("p", "3")):
+            subject.run(insert, APP, f"{NAME}/deleted", key, value)
+        assert published_without_loss(subject) == [("p", 4)]
 
     def test_init_waits_to_tell_a_recent_deletion_from_an_append(self, subject, monkeypatch):
         subject.commit(("wiped", 1), ("wiped", 2))

@@ -119,6 +119,9 @@ class ActorTsSubject(DynamodbSubject):
             self.client.delete_item(TableName=self.table.name, Key=self.table.key_of(pid, number))
         self.put({**self.table.key_of(pid, 0), "deletedTo": {"N": str(last)}})
 
+    def undelete(self, pid: str, last: int) -> None:
+        self.put({**self.table.key_of(pid, 0), "deletedTo": {"N": str(last)}})
+
     def init_again(self) -> None:
         self.forget_notes()
         self.installer().install(None)

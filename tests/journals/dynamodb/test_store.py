@@ -24,7 +24,7 @@ from tests.journals.dynamodb.subject import (
     DynamodbSubject,
     UninstalledSubject,
 )
-from tests.journals.requests import recorded
+from tests.journals.requests import intercepted, recorded, refused
 from tests.logs.capture import capture_logs
 from tests.services.dynamodb import DynamodbServer
 from tests.waiting import wait_until
@@ -186,7 +186,8 @@ def _deny_the_notes(monkeypatch, allowed=()) -> None:
     call = BaseClient._make_api_call
 
     def guarded(client, operation, request):
-        if ".bridge_state." in request.get("TableName", "") and operation not in allowed:
+        tables = request.get("TableName") or "".join(request.get("RequestItems", ()))
+        if ".bridge_state." in tables and operation not in allowed:
             raise ClientError({"Error": {"Code": "AccessDeniedException"}}, operation)
         return call(client, operation, request)
 
@@ -243,6 +244,42 @@ def test_init_notes_every_page_of_deletions_and_only_once(dynamodb, monkeypatch)
     journal.installer().install(None)
     found = _connected(journal).deletions.read(list("abcd")).by_entity
     assert found == {"b": Deletion(4, 1), "c": Deletion(2, 2), "d": Deletion(3, 3)}
+    journal.close()
+
+
+def test_an_interrupted_init_goes_on_where_it_has_ended(dynamodb, monkeypatch):
+    monkeypatch.setattr("bridge.journals.dynamodb.deletions._SCANNED_AT_ONCE", 30)
+    journal = ActorTsSubject(dynamodb)
+    journal.forget_notes()
+    pids = [f"p{number}" for number in range(70)]
+    for pid in pids:
+        journal.put({**journal.table.key_of(pid, 0), "deletedTo": {"N": "3"}})
+
+    def end_at_the_second_page(send, request):
+        if "ExclusiveStartKey" in request:
+            raise KeyboardInterrupt
+        return send(**request)
+
+    with intercepted("Scan", end_at_the_second_page), pytest.raises(KeyboardInterrupt):
+        journal.installer().install(None)
+    with recorded("Scan") as scans, recorded("BatchWriteItem") as writes:
+        journal.installer().install(None)
+    assert ["ExclusiveStartKey" in scan for scan in scans] == [True, True]
+    assert len(writes) == 5  # for 40 notes, the progress and the mark
+    found = _connected(journal).deletions.read(pids).by_entity
+    assert found == dict.fromkeys(pids, Deletion(3, 3))
+    journal.close()
+
+
+def test_init_and_uninstall_need_no_tags(dynamodb):
+    journal = UninstalledSubject(dynamodb, enables_stream=True)
+    unknown = "UnknownOperationException"  # the response of DynamoDB Local
+    with refused("TagResource", unknown), refused("ListTagsOfResource", unknown):
+        journal.init_again()
+        assert _connected(journal).indexed
+        journal.installer().uninstall(None, drop_events=False)
+    names = journal.client.list_tables()["TableNames"]
+    assert [name for name in names if name.startswith(journal.table.name)] == [journal.table.name]
     journal.close()
 
 

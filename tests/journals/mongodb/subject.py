@@ -90,6 +90,9 @@ class ActorTsSubject(MongodbSubject):
         raised = {"$max": {"deletedTo": float(last)}}
         self.database["events_meta"].update_one({"_id": pid}, raised, upsert=True)
 
+    def undelete(self, pid: str, last: int) -> None:
+        self.database["events_meta"].update_one({"_id": pid}, {"$set": {"deletedTo": last}})
+
     def init_again(self) -> None:
         self.installer().uninstall(None, drop_events=False)
         self.installer().install(None)
