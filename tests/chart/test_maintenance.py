@@ -1,11 +1,14 @@
 """The maintenance Job, and secrets that only the pods of one journal get."""
 
+import re
+
 import pytest
 
 from bridge.errors import ConfigError
 from tests.chart.rendering import HelmError, Release, template
 from tests.chart.tools import HELM
 
+UNINSTALL = {"maintenance": {"args": "uninstall", "id": "end", "journal": "orders"}}
 ONLY_THE_JOB = ["--show-only", "templates/maintenance.yaml"]
 OWN_SECRETS = {
     "env": [],
@@ -82,6 +85,7 @@ def test_the_job_can_use_the_image_and_secrets_of_a_projection(tmp_path):
         ({"maintenance": {"args": "x", "asOwner": True}}, [], "needs maintenance.journal"),
         ({"maintenance": {"args": "x"}}, ["--is-upgrade"], "would run again"),
         ({"journals": {"order": {}}}, [], "journals.order is not in config.journals"),
+        (UNINSTALL, [], "set init.journals.orders.enabled=false"),
     ],
 )
 def test_mistakes_are_refused(helm, values, flags, message):
@@ -119,3 +123,34 @@ def test_a_job_that_is_kept_in_git_runs_once_for_each_id(tmp_path):
     assert "helm.sh/hook" not in first["metadata"].get("annotations", {})
     assert rendered("reanchor-1", "--is-upgrade") == first
     assert rendered("reanchor-2")["metadata"]["name"] != first["metadata"]["name"]
+
+
+def test_a_rollback_leaves_the_job_of_an_id_and_its_configuration():
+    without_hook = {"init": {"journals": {"orders": {"enabled": False}}}}
+    release = Release("full", UNINSTALL | without_hook, flags=ONLY_THE_JOB)
+    for kind in ("Job", "ConfigMap"):
+        assert release.one(kind)["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"}
+
+
+@pytest.mark.parametrize(
+    ("config", "key"),
+    [
+        ({"journals": {"orders": {"url": "postgres://a:$ecret@db/x"}}}, "journals.orders.url"),
+        ({"journals": {"orders": {"url": "postgres://db/x?password=ecret"}}}, "orders.url"),
+        ({"kafka": {"properties": {"sasl.password": "/ecret"}}}, "properties.sasl.password"),
+        ({"schema_registry": {"url": "http://r", "password": "ecret"}}, "registry.password"),
+    ],
+)
+def test_a_password_in_the_configuration_is_refused_and_not_shown(config, key):
+    with pytest.raises(HelmError, match=f"{key} holds a password") as refusal:
+        template("full", {"config": config})
+    assert not re.search(r"(?<![sS])ecret", str(refusal.value))
+
+
+def test_variables_files_and_names_are_no_passwords():
+    journal = {"url": "postgres://a:${P}@db:5432/x?passfile=/p&application_name=a@b"}
+    kafka = {"properties": {"sasl.password": "${P}"}}
+    records = {"value": {"password": "payload"}}
+    assert template(
+        "full", {"config": {"journals": {"orders": journal}, "kafka": kafka, "records": records}}
+    )

@@ -83,6 +83,14 @@ labels:
 {{- end }}
 {{- end }}
 
+{{/* Fail if a value of config, without its variables, matches. Takes (list KEY VALUE PATTERN FILE_KEY). */}}
+{{- define "journal-bridge.refuseSecret" -}}
+{{- $literal := regexReplaceAll `\$\{\w+\}` (index . 1 | default "" | toString) "" }}
+{{- if regexMatch (index . 2) $literal }}
+{{- fail (printf "config.%s holds a password, which a ConfigMap would show: use %s with secretMounts, or ${VARIABLE} with env" (first .) (last .)) }}
+{{- end }}
+{{- end }}
+
 {{/* The variables that replace a journal's URL by its owner's, as JSON. Takes (list JOURNAL URL_FILE). */}}
 {{- define "journal-bridge.ownerEnv" -}}
 {{- $prefix := printf "BRIDGE_JOURNALS__%s__" (first . | upper | replace "-" "_") }}

@@ -6,6 +6,15 @@
 {{- if regexMatch "^(localhost|127\\..*|::1)$" ($service.host | default "") }}
 {{- fail "config.service.host is a loopback address, which the probes cannot reach: remove it" }}
 {{- end }}
+{{- range $name, $journal := .Values.config.journals }}
+{{- include "journal-bridge.refuseSecret" (list (printf "journals.%s.url" $name) ($journal | default dict).url `://[^/:@]*:[^@/]+@|(?i)[?&;]\w*(password|pwd|secret\w*|token)=[^&]` "url_file") }}
+{{- end }}
+{{- range $name, $value := (.Values.config.kafka | default dict).properties }}
+{{- if regexMatch `(password|passphrase|secret|key\.pem|jaas\.config)$` $name }}
+{{- include "journal-bridge.refuseSecret" (list (print "kafka.properties." $name) $value "." "kafka.property_files") }}
+{{- end }}
+{{- end }}
+{{- include "journal-bridge.refuseSecret" (list "schema_registry.password" (.Values.config.schema_registry | default dict).password "." "password_file") }}
 {{- include "journal-bridge.requireJournals" (list . "journals.%s" (keys (.Values.journals | default dict))) }}
 apiVersion: v1
 kind: ConfigMap

@@ -16,6 +16,11 @@
 {{- $journal = first $journals }}
 {{- end }}
 
+{{- $hooked := and .Values.init.enabled (dig "journals" $journal "enabled" true .Values.init) }}
+{{- if and $job.id $hooked (has "uninstall" $args) }}
+{{- fail (printf "the init hook would undo `uninstall` at the next upgrade: set init.journals.%s.enabled=false" ($journal | default "NAME")) }}
+{{- end }}
+
 {{- $values := list .Values.relay }}
 {{- if $job.asOwner }}
 {{- if or $job.projection (not $journal) }}
@@ -41,6 +46,10 @@
 {{- $name := include "journal-bridge.objectName" (list . (join "-" (compact (list "maintenance" (toString ($job.id | default "")))))) }}
 {{- $_ := set $workload "configName" $name }}
 {{- $metadata := include "journal-bridge.metadata" (list . $name (include "journal-bridge.selector" $workload | fromYaml)) }}
+{{- /* A rollback would end the running Job, and the next attempt would start it again. */}}
+{{- if $job.id }}
+{{- $metadata = print $metadata "\nannotations:\n  helm.sh/resource-policy: keep" }}
+{{- end }}
 # Its own copy of the configuration and the schemas, which may be newer than the release's.
 apiVersion: v1
 kind: ConfigMap
