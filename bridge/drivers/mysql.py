@@ -25,6 +25,9 @@ _UNTRUSTED_CREATOR: Final = 1419
 _TLS_ERROR: Final = 2026
 _BROKEN: Final = re.compile(r"eof|reset|broken pipe|timed out|SYSCALL|lib\(0\)", re.IGNORECASE)
 _CLIENT_ERRORS: Final = range(2000, 3000)
+_PREFERS_CLEAR_TEXT: Final = re.compile(r"3\.[0-3]\.|10\.")
+"""MariaDB's client library before 3.4, by its own version or its server's."""
+
 _VERIFY_OPTIONS: Final = ("ssl_verify_cert", "ssl_verify_identity")
 
 
@@ -44,6 +47,9 @@ def connect(driver: Any, options: Mapping[str, Any]) -> Any:
     try:
         if driver.__name__ == "pymysql":
             return _connect_pymysql(driver, settings)
+        is_chosen = {"ssl", "ssl_mode", "unix_socket", "read_default_file"} & settings.keys()
+        if not is_chosen and _PREFERS_CLEAR_TEXT.match(driver.get_client_info()):
+            settings["ssl"] = {"cipher": "DEFAULT"}  # TLS if the server offers it, unverified
         return driver.connect(**settings)
     except OSError as e:  # the drivers wrap those of the network
         raise refused("database-tls", f"MySQL: reading the TLS files in the URL: {e}") from None

@@ -23,7 +23,7 @@ from tests.drivers.probes import (
     outcome,
 )
 from tests.services.database_tls import SERVER_NAME, tls_files
-from tests.services.mysql import database_of
+from tests.services.mysql import USES_MYSQLCLIENT, database_of
 from tests.services.mysql_local import find_mariadb, local_mariadb
 
 each_adapter = pytest.mark.parametrize("probe", [init, counter])
@@ -110,6 +110,11 @@ def test_a_handshake_has_a_timeout(probe, silent_server, monkeypatch):
 def test_a_statement_may_take_longer_than_the_handshake(url):
     with connect(url(options="connect_timeout=3"), "test") as session:
         assert session.value("SELECT SLEEP(3.5)") == 0
+
+
+def test_a_journal_uses_tls_if_the_server_offers_it(url):
+    address = url(options="").replace("pymysql", "mysqldb" if USES_MYSQLCLIENT else "pymysql")
+    assert outcome(init, address) == CONNECTED  # the user requires it
 
 
 def test_a_read_model_uses_tls_if_the_server_offers_it(url):
