@@ -29,6 +29,7 @@ __all__ = [
 ]
 
 _MAX_DIGITS = 9
+_MAX_LEVELS = 100
 _CALENDAR_STYLES = ("iso", "sql")
 
 
@@ -168,9 +169,14 @@ def name_violations(value: Parts, headers: Parts) -> Iterator[Violation]:
     paths: dict[str, MemberPath] = {}
     for name in value:
         try:
-            paths[name] = _path(name)
+            path = _path(name)
         except ValueError:
             yield ("value", name), 'is not a valid name: expected name or name."name"'
+            continue
+        if len(path) > _MAX_LEVELS:
+            yield ("value",), f"has a member that is nested more than {_MAX_LEVELS} levels deep"
+        else:
+            paths[name] = path
     parents = {path[:depth] for path in paths.values() for depth in range(1, len(path))}
     for name, path in paths.items():
         if path in parents:

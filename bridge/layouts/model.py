@@ -172,6 +172,11 @@ class Layout:
         return headers | {placed_name(name): name for name in self.placed}
 
     @property
+    def naming_keys(self) -> str:
+        """The keys of the configuration that name its columns, for a hint."""
+        return "`columns`, `records.value` or `records.headers`" if self.placed else "`columns`"
+
+    @property
     def is_event_store(self) -> bool:
         """Whether the application reads its events again, unlike those of an outbox table."""
         return self.keeps_events or self.sequence_nr is not None

@@ -4,6 +4,7 @@ import pytest
 
 from bridge.config.show import as_text, shown_values
 from bridge.errors import ConfigError
+from bridge.journals.shared.rows.required_columns import check_journal
 from tests.config.build import SOUND, load_text
 
 _REGISTRY = "schema_registry: {url: 'https://registry:8081'"
@@ -57,3 +58,16 @@ def test_a_mistake_is_named(tmp_path, more, message):
     with pytest.raises(ConfigError, match=message) as raised:
         load_text(tmp_path, SOUND + more)
     assert "hunter2" not in str(raised.value)
+
+
+def test_a_member_that_is_nested_too_deeply_is_refused(tmp_path):
+    name = "a" + '."a"' * 100_000
+    with pytest.raises(ConfigError, match="nested more than 100 levels"):
+        load_text(tmp_path, f"{SOUND}records:\n  value:\n    ? '{name}'\n    : payload\n")
+
+
+def test_the_hint_for_a_missing_column_names_the_keys_of_a_shape(tmp_path):
+    config = load_text(tmp_path, f"{SOUND}    records: {{value: {{tenant: tenant_id}}}}")
+    layout = config.journals["orders"].effective_layout
+    [finding] = check_journal("events", layout, ["column tenant_id: no such column"])
+    assert "`records.value`" in finding.hint

@@ -118,7 +118,8 @@ def _has_touched_trigger(recorded: dict[str, str], now: dict[str, Any]) -> bool:
 
 def _stale(table: JournalTable, record: dict[str, Any], now: dict[str, Any]) -> Iterator[Drift]:
     if keys := _differing(json.loads(record["mapping"]), _mapping(table)):
-        what = f"the trigger on {table.display_name} was created for other `columns`: {keys}"
+        other = "columns in `records`" if keys == "records" else f"`columns`: {keys}"
+        what = f"the trigger on {table.display_name} was created for other {other}"
         yield Drift(Damage.STALE, error(what, _REPLACE))
     elif columns := _differing(record["objects"]["types"] or {}, now["types"] or {}):
         what = f"column {columns} of {table.display_name} was added, dropped or retyped"

@@ -85,5 +85,6 @@ def check_journal(name: str, layout: Layout, wrong: Iterable[str] | None) -> Ite
     for problem in wrong or ():
         yield error(
             f"{name} does not fit its layout: {problem}",
-            "correct `table`, `layout` or `columns`, or fix the table; then run `bridge init`",
+            f"correct `table`, `layout` or {layout.naming_keys}, or fix the table; then run "
+            "`bridge init`",
         )

@@ -138,6 +138,7 @@ class RowDecoder:
         self._all_columns: Sequence[LoggedColumn] = ()
         self._kept_bytes = 0 if layout.sequence_nr else limits.payload_bytes + limits.metadata_bytes
         self._display_name = display_name
+        self._naming_keys = layout.naming_keys
         self._limits = limits
         self._small = min(limits.payload_bytes, limits.metadata_bytes)
         self._charsets = charsets
@@ -177,8 +178,8 @@ class RowDecoder:
         except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
                 f"journal {self._display_name}: a row in the binary log cannot be read: {e}",
-                "if a column was renamed, put its new name into `columns` and start the relay. "
-                f"Otherwise correct the table or the setting, and {SKIP_ENTRY}",
+                f"if a column was renamed, put its new name into {self._naming_keys} and start the "
+                f"relay. Otherwise correct the table or the setting, and {SKIP_ENTRY}",
                 code="log-unreadable",
             ) from None
 

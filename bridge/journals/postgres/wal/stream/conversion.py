@@ -284,9 +284,10 @@ class WalRowConverter:
     def _unreadable(self, problem: str) -> UnfitRowsError:
         error = UnfitRowsError(
             f"journal {self._table.display_name}: {problem}",
-            "make `columns` name them as they were until these rows are published. If that is "
-            "impossible, give up the waiting events of deleted rows: drop the replication slot "
-            f"{self._database.slot}, then run `bridge init` and `bridge cursors reanchor`",
+            f"make {self._table.layout.naming_keys} name them as they were until these rows are "
+            "published. If that is impossible, give up the waiting events of deleted rows: drop "
+            f"the replication slot {self._database.slot}, then run `bridge init` and "
+            "`bridge cursors reanchor`",
             code="log-unreadable",
         )
         error.problem = problem
