@@ -74,10 +74,13 @@ def test_on_sqlite(tmp_path, kafka, app):
     stage.configure(layout="custom", ordering="auto", columns=_COLUMNS | own)
     stage.bridge.call("init")
     stage.sql(insert, id="a", n=2, body=_body(at="1772442930123"))
+    long = "12.345678901234567891"
+    stage.sql(insert, id="a", n=3, body=_body().replace('\\"trace\\": 7', f'\\"trace\\": {long}'))
     stage.sql(insert, id="bad", n=1, body="{not JSON")
     stage.sql(insert, id="now", n=1, body=_body(at="now"))
     stage.drain()
-    assert stage.values() == {"a": [1, 1, 1, 1]}
+    assert stage.values() == {"a": [1] * 6}
+    assert {dict(record.headers)["trace"] for record in stage.records()} == {b"7", long.encode()}
     assert {dict(one.headers)["ce_time"] for one in stage.records()} == {
         b"2026-03-02T09:15:30.123Z"
     }

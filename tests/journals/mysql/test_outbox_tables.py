@@ -138,6 +138,30 @@ def test_paths_are_followed_through_strings_and_never_fail(logged_url, kind):
         assert event.payload == (document and document.encode()) or not document
 
 
+def test_a_path_rounds_no_number(logged_url):
+    long = "12.345678901234567891"
+    values = [
+        f'{{"a": {long}, "b": [true, -123456789012345678901234, 1.5, 9007199254740993]}}',
+        f'{{"a": "\\" {long}, é🙂\\\\", "b": 1.2345678901234567891E-7}}',
+        long,
+    ]
+    documents = [f'{{"k": {long}, "in": {{"data": {value}}}}}' for value in values]
+    documents.append(json.dumps({"k": long, "in": f'{{"data": {values[0]}}}'}))
+    events = _read_in_all_ways(
+        logged_url,
+        "n INT PRIMARY KEY, doc TEXT CHARACTER SET utf8mb4, more TEXT",
+        [(n, document, f'{{"rate": {long}}}') for n, document in enumerate(documents)],
+        id="n",
+        persistence_id='doc."k"',
+        payload='doc."in"."data"',
+        metadata="more",
+        headers="n",
+        tags="t",
+    )
+    assert [event.payload.decode() for event in events] == [*values, values[0]]
+    assert {(event[0], dict(event.metadata)["rate"]) for event in events} == {(long, long)}
+
+
 @pytest.mark.parametrize("ordering", _ORDERINGS)
 def test_json_that_is_too_deep_for_the_server_is_parked(logged_url, ordering):
     columns = {"id": "n", "payload": 'doc."data"', "persistence_id": 'k."k"', "tags": "t"}

@@ -113,10 +113,14 @@ class RowExpressions:
             return f"{self._row}.{quoted(name)}"
         if name in self._known:
             return self._known[name]
-        found = fragment("document", text=self.text(column))
+        text = self.text(column)
+        plain = hidden = fragment("document", text=text)
+        mark = fragment("number_mark", text=text)
         for member in members:
-            found = fragment("member", document=found, path=literal(f'$."{member}"'))
-        return found
+            path = literal(f'$."{member}"')
+            plain = fragment("member", document=plain, path=path)
+            hidden = fragment("member_with_hidden_numbers", document=hidden, path=path, mark=mark)
+        return fragment("exact_member", text=text, plain=plain, hidden=hidden, mark=mark)
 
     @property
     def paths(self) -> list[str]:

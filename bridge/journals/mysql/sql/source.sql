@@ -34,6 +34,23 @@ IF(ASCII({text}) = 34 AND JSON_VALID({text}), JSON_UNQUOTE({text}), {text})
 IF(JSON_VALID({document}),
    JSON_UNQUOTE(NULLIF(CONCAT(JSON_EXTRACT({document}, {path}), ''), 'null')), NULL)
 
+-- name: exact_member
+-- MySQL, unlike MariaDB, reads a number as a DOUBLE, which keeps 15 digits. So in a document with a
+-- longer number, that is hidden in a string. The first pattern has no repetition, and so no time limit.
+IF(CHAR_LENGTH(JSON_EXTRACT('1.10', '$')) < 4 AND {text} REGEXP CONCAT('[^"0-9.]', REPEAT('[0-9.]', 17)),
+   REPLACE(REPLACE(REPLACE({hidden}, CONCAT('"', {mark}), ''), CONCAT({mark}, '"'), ''), {mark}, ''),
+   {plain})
+
+-- name: number_mark
+-- No document holds its own digest.
+CONCAT('#', CONVERT(SHA2({text}, 256) USING utf8mb4))
+
+-- name: member_with_hidden_numbers
+-- Each match skips strings, short numbers and everything else, up to a long number.
+JSON_UNQUOTE(NULLIF(CONCAT(JSON_EXTRACT(REGEXP_REPLACE(IF(JSON_VALID({document}), {document}, NULL),
+  '\\G((?:[^"0-9-]++|"(?:[^"\\\\]++|\\\\.)*+"|[-+0-9.eE]{{1,16}}+(?![-+0-9.eE]))*+)([-+0-9.eE]++)',
+  CONCAT('$1"', {mark}, '$2', {mark}, '"')), {path}), ''), 'null'))
+
 -- name: uuid
 LOWER(CONCAT_WS('-', HEX(SUBSTRING({column}, 1, 4)), HEX(SUBSTRING({column}, 5, 2)),
                 HEX(SUBSTRING({column}, 7, 2)), HEX(SUBSTRING({column}, 9, 2)),

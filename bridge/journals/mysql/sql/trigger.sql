@@ -34,9 +34,10 @@ BEGIN
 END
 
 -- name: follow_paths
--- Follows each path into JSON once. MySQL's JSON_VALID fails at more than 100 levels of nesting.
+-- Follows each path into JSON once. MySQL's JSON_VALID fails at more than 100 levels of nesting,
+-- and a regular expression at its limits of memory and time.
 BEGIN
-    DECLARE CONTINUE HANDLER FOR 3157 BEGIN END;
+    DECLARE CONTINUE HANDLER FOR 3157, 3698, 3699 BEGIN END;
     {assignments};
   END;
   {copy}

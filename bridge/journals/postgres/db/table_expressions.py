@@ -331,7 +331,7 @@ def _literal(value: str | bool | list[str]) -> str:
 class _PostgresDialect(ColumnSql):
     """Never parses the metadata column: a cast to jsonb can fail."""
 
-    def _member(self, document: str, members: tuple[str, ...]) -> str:
+    def _member(self, document: str, members: tuple[str, ...], *, exact: bool) -> str:  # noqa: ARG002
         return self._fill("member", document=document, members=_literal(list(members)))
 
     def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:

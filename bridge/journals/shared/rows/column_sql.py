@@ -50,7 +50,8 @@ class ColumnSql:
         """
 
         def column(name: str) -> str:
-            return self.value(raw, name)
+            # A time needs no more digits, and its expression is as deep as SQLite's parser allows.
+            return self.value(raw, name, exact=name != layout.timestamp)
 
         def part(name: str, of: str | None, **values: str) -> str:
             return self._fill(name, column=column(of), **values) if of else "NULL"
@@ -84,16 +85,23 @@ class ColumnSql:
             "moment": column(layout.id) if layout.id else time if layout.timestamp else "0",
         }
 
-    def value(self, raw: str, name: str) -> str:
-        """Return a column of the row aliased `raw`; for a path, a string or NULL."""
+    def value(self, raw: str, name: str, *, exact: bool = True) -> str:
+        """Return a column of the row aliased `raw`; for a path, a string or NULL.
+
+        Args:
+            exact: a long number at the end of a path keeps its digits.
+        """
         column, members = reference(name)
         found = f"{raw}.{self.quoted(column)}"
-        return self._member(found, members) if members else found
+        return self._member(found, members, exact=exact) if members else found
 
-    def _member(self, document: str, members: tuple[str, ...]) -> str:
-        for name in members:
-            document = self._fill("member", document=document, path=self.literal(f'$."{name}"'))
-        return document
+    def _member(self, document: str, members: tuple[str, ...], *, exact: bool) -> str:
+        *outer, path = (self.literal(f'$."{name}"') for name in members)
+        for step in outer:
+            document = self._fill("member", document=document, path=step)
+        listed = self._fill("listed_member", document=document, path=path)
+        last = "exact_member" if exact else "member"
+        return self._fill(last, document=document, path=path, listed=listed)
 
     def wanted(self, layout: Layout, raw: str) -> str:
         """Return the condition that a row is an event."""

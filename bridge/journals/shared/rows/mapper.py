@@ -13,8 +13,11 @@ from functools import lru_cache, partial
 from itertools import islice
 from typing import Any
 
+import simplejson
+
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
+from bridge.envelope.formats.exact_json import JsonNumber
 from bridge.errors import shortened
 from bridge.journals.shared.rows.raw import SORT_KEY, RawFields, RawRow, fields_of, key_of
 from bridge.layouts import Layout, TagColumn, TagFormat, reference
@@ -54,7 +57,8 @@ _Metadata = tuple[tuple[str, str], ...]
 _MAX_CACHED = 10_000
 _MAX_CACHED_LENGTH = 1_000
 _INT64 = range(-(2**63), 2**63)
-_DECODER = json.JSONDecoder()
+_DECODER = json.JSONDecoder(parse_float=JsonNumber)  # a float would round
+_ENCODER = simplejson.JSONEncoder(ensure_ascii=False, allow_nan=True)
 _PLAIN = r'"([^"\\\x00-\x1f]+)"'  # a JSON string that is not empty and has no escapes
 _ONE_PLAIN_MEMBER = re.compile(rf"\{{{_PLAIN}: ?{_PLAIN}\}}")
 
@@ -296,7 +300,7 @@ def _headers_and_metadata(text: str) -> _Metadata:
 
 
 def _json_object(text: str) -> dict[str, Any]:
-    found = json.loads(text)
+    found = _DECODER.decode(text)
     # PHP and Ruby write an empty map as [].
     if found not in (None, []) and not isinstance(found, dict):
         raise ValueError("it is no JSON object")
@@ -311,7 +315,7 @@ def _shared(name: str) -> str:
 def _as_headers(metadata: dict[str, Any]) -> _Metadata:
     """Encode values that are not strings as JSON; leave out null, and empty headers."""
     return tuple(
-        (_shared(name), value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+        (_shared(name), value if isinstance(value, str) else _ENCODER.encode(value))
         for name, value in sorted(metadata.items())
         if value is not None and (value != "" or name.startswith(PLACED_PREFIX))
     )

@@ -37,6 +37,16 @@ CAST({column} AS TEXT)
 CASE WHEN json_valid(CAST({document} AS TEXT))
      THEN CAST(json_extract(CAST({document} AS TEXT), {path}) AS TEXT) END
 
+-- name: exact_member
+-- A REAL keeps only 15 digits. With two paths the result is a list, in which a number has its text.
+CASE WHEN json_valid(CAST({document} AS TEXT)) IS NOT 1 THEN NULL
+     WHEN json_type(CAST({document} AS TEXT), {path}) IN ('real', 'integer')
+      AND instr({listed}, ',') > 18 THEN substr({listed}, 2, instr({listed}, ',') - 2)
+     ELSE CAST(json_extract(CAST({document} AS TEXT), {path}) AS TEXT) END
+
+-- name: listed_member
+json_extract(CAST({document} AS TEXT), {path}, {path})
+
 -- name: header
 CASE typeof({column})
      WHEN 'blob' THEN CASE length({column}) WHEN 16 THEN {uuid} ELSE lower(hex({column})) END
