@@ -83,7 +83,7 @@ class DeletionNotes:
                 )
                 noted += len(deletions)
                 if after is not None:
-                    self._put([self.table.key_of(*_PROGRESS) | {"after": {"S": after}}])
+                    self._put([{**self.table.key_of(*_PROGRESS), "after": {"S": after}}])
                 if page % _PAGES_PER_REPORT == 0:
                     _log.info("init_notes_deletions", entities=noted)
         self._put([self.table.key_of(*_COMPLETE)])
