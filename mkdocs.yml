@@ -111,6 +111,7 @@ nav:
       - operations/verify.md
       - operations/runbooks.md
       - operations/maintenance.md
+      - operations/risks.md
       - operations/failover.md
       - operations/recover.md
       - operations/poller.md

@@ -114,6 +114,7 @@ def deploy_bridge(
 ) -> Iterator[Publisher]:
     """Run `bridge init`. Settings other than the journal's keys and `shards` are the defaults."""
     workload = pipeline.workload
+    journal = {"accept_risks": ["unordered-backfill"], **journal}  # Debezium's table has no order
     config = {
         "app": pipeline.name,
         "kafka": {"bootstrap_servers": pipeline.bootstrap_servers},

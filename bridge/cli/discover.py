@@ -40,8 +40,9 @@ def discover(
     """Print a configuration for an existing outbox or journal.
 
     If a poller serves the table, the configuration reproduces the last records of its topics.
-    Comments in the output show that proof, mark the guesses and show a sample record. Passwords
-    become variables. Only reads the database and Kafka, and joins no consumer group.
+    Comments in the output show that proof and mark the guesses; a sample record goes to standard
+    error. Passwords become variables. Only reads the database and Kafka, and joins no consumer
+    group.
     """
     from bridge.ops.discover.run import discover_config  # noqa: PLC0415 - slow
 

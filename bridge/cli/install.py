@@ -23,9 +23,11 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     from bridge.migrations.triggers import open_migrating_installer  # noqa: PLC0415 - slow
     from bridge.ops import install, install_remarks  # noqa: PLC0415 - slow
     from bridge.ops.check.configuration import trigger_order_remark  # noqa: PLC0415 - slow
+    from bridge.relay.risks import refuse_risks, risks_at_init  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_migrating_installer(state.config, name)
+    refuse_risks(name, risks_at_init(state.config, name))
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return

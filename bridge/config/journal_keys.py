@@ -17,6 +17,7 @@ from bridge.config.values import (
     Identifier,
     IntervalMs,
     LogBytes,
+    OneOrMany,
     SourceUri,
     StandbyCount,
     Standbys,
@@ -26,11 +27,22 @@ from bridge.drivers.url_parts import scheme_of, with_scheme
 from bridge.errors import ConfigError
 from bridge.layouts import Layout, is_outbox_from_log
 
-__all__ = ["JournalKeys", "Watermark", "canonical_url"]
+__all__ = ["JournalKeys", "RiskName", "Watermark", "canonical_url"]
 
 Install = Annotated[
     Literal["outbox", "columns"] | None, BeforeValidator(lambda key: None if key == "none" else key)
 ]
+
+RiskName = Literal[
+    "unlimited-slot",
+    "standby-without-slot",
+    "short-binlog",
+    "moving-rows",
+    "deleted-events",
+    "unordered-backfill",
+    "cascading-clean-up",
+]
+"""The risks that bridge refuses, unless ``accept_risks`` names them."""
 
 
 class Watermark(Section):
@@ -99,6 +111,7 @@ class JournalKeys(Section):
         watermark: scan settings for a store without a commit order.
         kept_log_max_bytes: the amount of retained WAL above which `status` and `check` report a
             problem. It stops nothing.
+        accept_risks: the risks with which the journal may be set up all the same.
         source: the records' ``ce_source``.
         topics: overrides of the top-level ``topics`` for this journal.
         records: overrides of the top-level ``records`` for this journal.
@@ -158,6 +171,7 @@ class JournalKeys(Section):
     delete_after_ms: Annotated[WholeNumber, Field(ge=0, le=315_360_000_000)] | None = None
     watermark: Watermark = Watermark()
     kept_log_max_bytes: LogBytes = 10_737_418_240
+    accept_risks: Annotated[tuple[RiskName, ...], Field(strict=False), OneOrMany] = ()
     source: SourceUri
     topics: TopicRouting | None = None
     records: Records | None = None

@@ -62,16 +62,19 @@ _CAUSES: Final = {
     r"[Tt]oo many (connections|clients)|connection slots are reserved|max_user_connections": (
         "a limit on connections is reached: raise that of the server, the database or the user"
     ),
-    r"exceeds \W?max_wal_senders|all replication slots are in use": (
-        "raise max_wal_senders and max_replication_slots: a relay takes two of each, and a "
-        "further shard or a command that queries the journal one more"
-    ),
     r"in a read-only transaction": (
         "the server refuses writes: wait for the end of its maintenance, or turn "
         "default_transaction_read_only off"
     ),
 }
 """Outages of a server that is up, by its message."""
+
+_NO_SLOT: Final = re.compile(r"exceeds \W?max_wal_senders|all replication slots are in use")
+_MORE_SLOTS: Final = (
+    "drop the replication slots that nothing uses, or raise max_replication_slots and "
+    "max_wal_senders: a relay takes two of each, and a further shard or a command that queries "
+    "the journal one more"
+)
 
 _reached: set[str] = set()
 
@@ -97,6 +100,8 @@ def refused(code: Refusal, what: str, hint: str | None = None) -> SetupError:
 
 def outage(what: str, hint: str = "check that the database is up") -> UnavailableError:
     """Return the error for a failure that a retry may fix; a cause in `what` replaces `hint`."""
+    if _NO_SLOT.search(what):
+        return UnavailableError(what, _MORE_SLOTS, code="database-slots")
     hint = next((own for cause, own in _CAUSES.items() if re.search(cause, what)), hint)
     return UnavailableError(what, hint, code="database-unavailable")
 

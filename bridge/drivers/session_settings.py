@@ -9,10 +9,13 @@ from collections.abc import Mapping
 from typing import Final
 
 __all__ = [
+    "END_IF_FROZEN",
+    "FROZEN_S",
     "LENIENT_MODE",
     "POSTGRES_DEFAULTS",
     "STAY_OPEN",
     "TEXT_FORMS",
+    "UNTIL_FROZEN",
     "local_settings",
     "mysql_settings",
     "postgres_settings",
@@ -24,6 +27,15 @@ modes change the syntax. A trigger keeps the mode that it was created in."""
 
 STAY_OPEN: Final = "SET SESSION wait_timeout = 28800"
 """The servers' own default. A short limit would end a session that rests between its rounds."""
+
+FROZEN_S: Final = 20
+"""A process that holds a lock and is silent for so long is frozen or lost, and its session ends."""
+
+END_IF_FROZEN: Final = f"SET SESSION wait_timeout = {FROZEN_S}"
+"""Replaces `STAY_OPEN` during a transaction: MySQL has no limit for idle transactions alone."""
+
+UNTIL_FROZEN: Final[Mapping[str, str]] = {"idle_in_transaction_session_timeout": f"{FROZEN_S}s"}
+"""The same for a transaction of PostgreSQL."""
 
 _MYSQL: Final[Mapping[str, str]] = {
     # Otherwise a COMMIT would start the next transaction, or end the session.

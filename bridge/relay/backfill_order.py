@@ -1,11 +1,13 @@
-"""Refuse a first start whose backfill could end a key of a compacted topic on an older state.
+"""Refuse a first start whose backfill could publish a key's events in another order.
 
 The backfill publishes the rows from before `bridge init` in the table's order. Without a rising id
-that is the order of their times, which need not be that of their commits (decision 150).
+that is the order of their times, which need not be that of their commits (decision 150). A
+compacted topic keeps only the last event, so it needs more proof than others.
 """
 
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
+from itertools import groupby
 
 from bridge.config import Config
 from bridge.core.compare.answer import Answer
@@ -15,10 +17,17 @@ from bridge.core.model.rows import JournalRow
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
 from bridge.journals.ports.journal import JournalReader
+from bridge.journals.ports.risks import Risk
 from bridge.journals.registry import open_health, open_journal
 from bridge.kafka.factory import topic_names
 
-__all__ = ["backfill_order_problem", "doubtful_backfill_keys", "keys_in_doubt"]
+__all__ = [
+    "backfill_order_problem",
+    "backfill_risks",
+    "doubtful_backfill_keys",
+    "has_unordered_key",
+    "keys_in_doubt",
+]
 
 _EXAMPLES = 5
 
@@ -41,22 +50,74 @@ def backfill_order_problem(config: Config, name: str) -> OperatorError | None:
     )
 
 
+def backfill_risks(config: Config, name: str) -> list[Risk]:
+    """Return the unaccepted risk that nothing orders a key's rows. It may read the backfill."""
+    journal = config.journals[name]
+    has_times = journal.effective_layout.timestamp is not None
+    # PostgreSQL and SQLite order equal times by the inserts. MySQL has only the primary key.
+    orders_ties = journal.database != "mysql"
+    is_accepted = "unordered-backfill" in journal.accept_risks
+    if is_accepted or (has_times and orders_ties) or not _may_be_unordered(config, name):
+        return []
+    with _backfill(config, name) as rows:
+        if not has_unordered_key(rows, topic_names(config, name), has_times=has_times):
+            return []
+    evidence = "their times are equal" if has_times else "`columns.timestamp` no time"
+    what = (
+        "nothing shows the order of a key's rows from before `bridge init`: `columns.id` names no "
+        f"rising id, and {evidence}"
+    )
+    remedy = (
+        "only if the table still has every unpublished row, run `bridge uninstall --drop-events`; "
+        "then name a column that orders the rows as `columns.id`, or set `start: now` to leave out "
+        "all present rows, and run `bridge init`"
+    )
+    return [Risk("unordered-backfill", what, remedy)]
+
+
+def has_unordered_key(rows: Iterable[JournalRow], names: TopicNames, *, has_times: bool) -> bool:
+    """Return whether a topic gets two rows of one key that no time orders.
+
+    Args:
+        rows: sorted by time, if they have one.
+    """
+    for _, tied in groupby(rows, lambda row: row.timestamp_ms if has_times else 0):
+        seen: set[_Stream] = set()
+        for row in tied:
+            streams = {(topic, row.persistence_id) for topic in names.of_tags(row.tags)}
+            if streams & seen:
+                return True
+            seen |= streams
+    return False
+
+
 def doubtful_backfill_keys(config: Config, name: str) -> set[_Stream]:
     """Read a new cursor's backfill if it can have any `keys_in_doubt`, and return those."""
-    journal, names = config.journals[name], topic_names(config, name)
+    names = topic_names(config, name)
+    if not names.compacted or not _may_be_unordered(config, name):
+        return set()
+    has_times = config.journals[name].effective_layout.timestamp is not None
+    with _backfill(config, name) as rows:
+        return keys_in_doubt(rows, names, has_times=has_times)
+
+
+def _may_be_unordered(config: Config, name: str) -> bool:
+    journal = config.journals[name]
     layout = journal.effective_layout
     is_ordered = layout.sequence_nr or layout.id or not journal.capabilities.has_commit_order
-    if is_ordered or not names.compacted or journal.start != "beginning":
-        return set()
+    return not is_ordered and journal.start == "beginning"
 
+
+@contextmanager
+def _backfill(config: Config, name: str) -> Iterator[Iterator[JournalRow]]:
     limits = config.relay.page_limits
     with closing(open_journal(config, name, limits, writes_checkpoint=False)) as reader:
-        if journal.is_outbox_from_log:
-            rows = _listed_rows(reader)
+        if config.journals[name].is_outbox_from_log:
+            yield _listed_rows(reader)
         else:
             with closing(open_health(config, name)) as health:
-                rows = _copied_rows(reader, health.copied_by_init() or 0)
-        return keys_in_doubt(rows, names, has_times=layout.timestamp is not None)
+                last_number = health.copied_by_init() or 0
+            yield _copied_rows(reader, last_number)
 
 
 def keys_in_doubt(

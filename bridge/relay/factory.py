@@ -32,6 +32,7 @@ from bridge.relay.process.instance import (
 )
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
 from bridge.relay.process.purger_thread import Purgers
+from bridge.relay.risks import require_safe_clean_up
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime, ThreadRuntime
@@ -138,6 +139,7 @@ def _purger(
             shards.has_backlog,
             starts_now=starts_now,
             request_commits=shards.request_commits,
+            require_safe=partial(require_safe_clean_up, config, journal),
         )
         found.append(cleaner)
     return Purgers(found)

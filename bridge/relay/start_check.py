@@ -13,7 +13,8 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.start import RecordsStart, StartRecord
 from bridge.journals.registry import open_installer
 from bridge.logs import get_logger
-from bridge.relay.backfill_order import backfill_order_problem
+from bridge.relay.backfill_order import backfill_order_problem, backfill_risks
+from bridge.relay.risks import clean_up_risks, refuse_risks, set_up_risks
 
 __all__ = ["StartCheckedJournal", "ignored_start", "require_first_cursor"]
 
@@ -61,14 +62,18 @@ def require_first_cursor(
 ) -> None:
     """Raise `OperatorError` if a first cursor needs a decision that only a re-anchor can take.
 
+    Raises `SetupError` for a risk that the configuration does not accept.
+
     Args:
         check_topics: raises if the topics rule out a first start, which a re-anchor does not check.
     """
     if config.journals[name].capabilities.reads_log:
         _require_whole_log(config, name)
+    refuse_risks(name, [*set_up_risks(config, name), *clean_up_risks(config, name)])
     if problem := backfill_order_problem(config, name):
         check_topics()
         raise problem
+    refuse_risks(name, backfill_risks(config, name))
 
 
 def _require_whole_log(config: Config, name: str) -> None:

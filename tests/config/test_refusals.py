@@ -123,7 +123,7 @@ CASES = [
     (JOURNAL, "url: mongodb://h/db\n    start: now", ["orders.start", "not possible"]),
     (JOURNAL, "url: mongodb://h/db\n    schema: s", ["orders.schema", "database"]),
     (JOURNAL, "url: mongodb://h/db\n    watermark: {partition_size: 5}", ["partition_size"]),
-    (JOURNAL, "url: mongodb://h/db\n    table: t", ["orders.metadata_table", "is required"]),
+    (JOURNAL, "url: sqlite:///f\n    accept_risks: all", ["orders.accept_risks", "short-binlog"]),
     (JOURNAL, "url: cassandra://h/k\n    table: t", ["orders.metadata_table", "is required"]),
     (JOURNAL, "url: mongodb://h/db\n    index_table: t", ["orders.index_table", "absent"]),
     (JOURNAL, "url: sqlite:///f\n    metadata_table: t", ["orders.metadata_table", "absent"]),

@@ -72,16 +72,34 @@ def test_no_block_escapes_these_tests():
     assert set(re.findall(r"^```(\w+)", _GUIDE, re.MULTILINE)) == {"sh", "text"}
 
 
-def test_the_readme_publishes_the_record_that_it_shows(database_url, kafka, app, tmp_path):
-    (table,), (shown,) = code_blocks(_README, "sql"), code_blocks(_README, "text")
+def _follow_the_readme(database_url, kafka, app, folder):
+    """Return the record that its commands print, and require that `check` has no warning."""
+    (table,) = code_blocks(_README, "sql")
     with psycopg.connect(database_url) as conn:
         conn.execute(_replaced(table, "orders", f"{app}.orders"))
     script = _replaced(code_blocks(_README, "sh")[0], "orders", f"{app}.orders")
     script = _replaced(script, "postgresql://shop@localhost/shop", database_url)
     script = _replaced(script, "localhost:9092", kafka.bootstrap_servers)
-    printed = _run(script, tmp_path).splitlines()[-1]
+    printed = _run(script, folder).splitlines()[-1]
+    checked = json.loads(_run("bridge check --connect --json", folder, DATABASE_URL=database_url))
+    assert [found for found in checked["checks"] if found["level"] in ("warning", "error")] == []
+    return printed
+
+
+def test_the_readme_publishes_the_record_that_it_shows(database_url, kafka, app, tmp_path):
+    (shown,) = code_blocks(_README, "text")
+    printed = _follow_the_readme(database_url, kafka, app, tmp_path)
     numbers = re.compile(r"\d{4,}\S*")  # the id and the time come from the clock
     assert numbers.sub("", printed) == numbers.sub("", shown.strip()), printed
+
+
+@pytest.mark.parametrize("wal_level", ["replica", "logical"])
+def test_the_readme_works_with_default_settings(private_postgres, kafka, app, tmp_path, wal_level):
+    server = private_postgres({"wal_level": wal_level, "max_slot_wal_keep_size": "-1"})
+    printed = _follow_the_readme(server.create_database(), kafka, app, tmp_path)
+    assert "order-1/1  OrderPaid" in printed
+    proposal = (tmp_path / "bridge.yaml").read_text()
+    assert ("install: outbox" in proposal, "ALTER SYSTEM SET" in proposal) == (True, True)
 
 
 def _require_read_model_and_clean_up(printed, database_url):

@@ -113,14 +113,10 @@ def _proof(page, topic):
 
 
 def _add_an_old_row(outbox):
-    """Add a row that the clean-up will delete, and a referring row that `relay` has no grant on."""
+    """Add a row that the clean-up will delete."""
     insert = _INSERT.format("now() - INTERVAL '8' DAY")
     outbox.sql(insert, topic=outbox.topic, key="old", body='{"n": 0}')
     outbox.written["old"].append(0)
-    outbox.sql(
-        "CREATE TABLE notes (id bigint, FOREIGN KEY (id) REFERENCES outbox (id) ON DELETE CASCADE)",
-        "INSERT INTO notes SELECT id FROM outbox WHERE message_key = 'old'",
-    )
 
 
 def _return_to_the_poller(page, outbox, shell, relays, *, deletes):
@@ -193,7 +189,6 @@ def _follow(page, outbox, folder, port, *, log, deletes):
         wait_until(consumed_all, 60, "each event is in the topic once, and in order")
         assert '{"n": ' in checked
         assert "journal and topics agree" in checked.splitlines()[-1]
-        assert outbox.sql("SELECT id FROM notes") == []
         _return_to_the_poller(page, outbox, shell, relays, deletes=deletes)
 
 

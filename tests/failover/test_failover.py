@@ -53,6 +53,7 @@ def start(tmp_path, kafka, app) -> Iterator[Start]:
                 version = product.partition("-")[2] or None
                 opened = patroni_cluster(synchronous=synchronous, version=version)
                 journal["durability"] = "synchronous"
+                journal["accept_risks"] = ["standby-without-slot"]
             else:
                 opened = mysql_cluster(
                     lambda settings: start_mysql(product, settings),

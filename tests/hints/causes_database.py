@@ -111,7 +111,7 @@ def gtids_being_turned_off(scene):
 @stops_with("database-standbys", "wal", servers="own database")
 def stopped_standby(scene):
     replica = scene.stack.enter_context(standby_of(scene.server))
-    scene.set(durability={"standbys": 1})
+    scene.set(durability={"standbys": 1}, accept_risks=["standby-without-slot"])
     scene.begin()
     replica.server.stop()
     scene.add()

@@ -67,7 +67,7 @@ def invalidated_slot(scene):
     lost = "SELECT 1 FROM pg_replication_slots WHERE wal_status = 'lost'"
     switch = "SELECT pg_logical_emit_message(false, 'x', 'x'), pg_switch_wal()"
     wait_until(lambda: scene.sql(switch, "CHECKPOINT", lost), 60, "the slot is lost")
-    scene.alter_system("max_slot_wal_keep_size", "-1")
+    scene.alter_system("max_slot_wal_keep_size", "DEFAULT")
 
 
 @stops_with("log-lost", "wal wal+store")

@@ -87,6 +87,14 @@ NO_RELAY_STOPS = {
 }
 
 FOLLOWED_ELSEWHERE = {
+    "risk-refused": (
+        "integration/test_risks.py",
+        "test_a_slot_without_a_limit_is_refused_until_the_remedy_is_followed",
+    ),
+    "database-slots": (
+        "integration/test_risks.py",
+        "test_a_relay_without_a_free_slot_names_the_cause",
+    ),
     "recovery-refused": (
         "integration/test_missing_markers.py",
         "test_a_relay_that_cannot_identify_its_records_stops_and_its_hint_works",

@@ -7,6 +7,7 @@ from tests.integration.store_stage import StoreStage
 from tests.journals.dynamodb.subject import ActorTsSubject as DynamodbJournal
 from tests.journals.dynamodb.subject import UninstalledSubject
 from tests.journals.mongodb.subject import ActorTsSubject
+from tests.services.mongodb import local_mongodb
 
 pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
 
@@ -30,7 +31,8 @@ def _dump_and_load(database, *left_out):
 
 
 def test_only_what_is_deleted_unread_since_init_is_a_loss(journal, kafka, app, tmp_path):
-    shop = StoreStage(journal, kafka, app, tmp_path, ordering="watermark")
+    keys = {"ordering": "watermark", "accept_risks": ["deleted-events"]}
+    shop = StoreStage(journal, kafka, app, tmp_path, **keys)
     shop.write("old", 1, 4)
     journal.compact("old", 3)
     shop.bridge.call("init")
@@ -54,18 +56,37 @@ def test_only_what_is_deleted_unread_since_init_is_a_loss(journal, kafka, app, t
     assert "given_up" not in shop.bridge.verify()["coverage"]
 
 
-def test_check_and_discover_name_the_remedy_if_no_feed_keeps_deleted_events(
-    journal, kafka, app, tmp_path
-):
-    shop = StoreStage(journal, kafka, app, tmp_path, ordering="watermark")
-    shop.write("p", 1, 2)
-    assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
-    journal.compact("p", 1)
-    assert "replica set" in shop.bridge.end_of_call("check", "--connect").out
+def test_a_standalone_server_that_deletes_is_refused_unless_its_relay_runs(kafka, app, tmp_path):
+    with local_mongodb(replicas=0) as server, server.scratch_url() as url:
+        journal = ActorTsSubject(server, url)
+        shop = StoreStage(journal, kafka, app, tmp_path)
+        shop.write("p", 1, 2)
+        shop.bridge.call("init")
+        shop.drain()
+        journal.compact("p", 1)
+        shop.bridge.call("init")
+        shop.drain()
+        assert "replica set" in shop.bridge.call("check", "--connect")
+
+        new = shop.bridge.but_for("app", f"{app}-2", "new")
+        for command in (["init"], ["discover", url, "--bootstrap-servers", shop.servers]):
+            refused = new.end_of_call(*command)
+            assert (refused.code, "replica set (one member" in refused.err) == (3, True), refused
+        journal.close()
+
+
+def test_discover_reads_a_renamed_collection_and_its_deletions(journal, kafka, app, tmp_path):
     shop = StoreStage(journal, kafka, app, tmp_path)
-    assert "outruns" not in shop.bridge.end_of_call("check", "--connect").out
-    found = shop.bridge.end_of_call("discover", journal.url, "--bootstrap-servers", shop.servers)
-    assert (found.code, "outruns" in found.err) == (0, False)
+    shop.write("p", 1, 3)
+    journal.compact("p", 2)
+    journal.database["events"].rename("journal")
+    journal.database["events_meta"].rename("journal_meta")
+    options = ("--bootstrap-servers", shop.servers, "--app", app, "--table", "journal")
+    shop.bridge.config.write_text(shop.bridge.call("discover", journal.url, *options))
+    shop.bridge.call("init")
+    assert '"level": "error"' not in shop.drain()
+    assert shop.published() == [("p", 3)]
+    assert "warning" not in shop.bridge.call("check", "--connect").partition("journal outbox")[2]
 
 
 def test_discover_proposes_a_frameworks_store_and_warns_of_its_deletions(

@@ -77,9 +77,8 @@ def test_nothing_is_published_before_the_standby_has_it(
     primary: PostgresServer, stages: Stages, ordering: str
 ) -> None:
     with standby_of(primary) as standby:
-        stage = stages.stage(
-            primary.create_database(), ordering=ordering, durability={"standbys": 1}
-        )
+        keys = {"durability": {"standbys": 1}, "accept_risks": ["standby-without-slot"]}
+        stage = stages.stage(primary.create_database(), ordering=ordering, **keys)
         first = rows("first", 3)
         stage.append(first)
         with stage.relay() as relay:
@@ -167,7 +166,9 @@ def test_reanchoring_follows_a_promotion_and_the_way_back(
 @pytest.mark.timeout(600)
 def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, stages: Stages) -> None:
     """Slots remain on the old primary; unpublished rows are still in the table."""
-    stage = stages.stage(primary.create_database(), ordering="wal")
+    stage = stages.stage(
+        primary.create_database(), ordering="wal", accept_risks=["standby-without-slot"]
+    )
     stage.append(rows("p", 3))
     with standby_of(primary) as standby:
         stage.bridge.run("relay", "--until-caught-up")

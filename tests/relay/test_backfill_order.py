@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from bridge.core.compare.order import CLOSE_MS
 from bridge.envelope.topic_names import TopicNames
-from bridge.relay.backfill_order import keys_in_doubt
+from bridge.relay.backfill_order import has_unordered_key, keys_in_doubt
 from tests.envelope.rows import row
 
 _NAMES = TopicNames(app="shop", journal="orders", template="{tag}", compacted=["states"])
@@ -22,6 +22,14 @@ def test_without_times_each_key_with_two_rows_is_in_doubt():
 
 def test_other_topics_do_not_count():
     assert not keys_in_doubt(_rows(("a", 1), ("a", 1), tag="log"), _NAMES, has_times=True)
+
+
+def test_a_key_is_unordered_if_a_topic_gets_two_of_its_rows_with_one_time():
+    rows = _rows(("a", 1), ("b", 1), ("a", 2), tag="log")
+    assert not has_unordered_key(rows, _NAMES, has_times=True)
+    assert has_unordered_key(rows, _NAMES, has_times=False)
+    assert has_unordered_key([*rows, *_rows(("a", 2), tag="log")], _NAMES, has_times=True)
+    assert not has_unordered_key([*rows, *_rows(("a", 2))], _NAMES, has_times=True)
 
 
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.integers(1, 6 * CLOSE_MS))))

@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from ruamel.yaml import YAML
+
 __all__ = ["RELEASES", "extract", "run_released"]
 
 RELEASES = {
@@ -28,5 +30,9 @@ def extract(release: str, folder: Path) -> None:
 
 def run_released(folder, bridge, *arguments):
     """Run a command of the code in `folder` with the configuration of `bridge`."""
-    command = [sys.executable, "-m", "bridge", "-c", str(bridge.config), *arguments]
+    config, path = YAML(typ="safe").load(bridge.config), bridge.config.with_name("released.yaml")
+    for journal in config["journals"].values():
+        journal.pop("accept_risks", None)  # no release knows it
+    YAML(typ="safe").dump(config, path)
+    command = [sys.executable, "-m", "bridge", "-c", str(path), *arguments]
     subprocess.run(command, check=True, cwd=folder, env={"PATH": os.environ["PATH"]})

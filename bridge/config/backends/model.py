@@ -53,6 +53,7 @@ class Backend:
         orderings: the supported values of ``ordering``, the strongest first.
         layouts: the supported values of ``layout``.
         side_tables: the supported keys among ``metadata_table`` and ``index_table``.
+        has_fixed_metadata_table: its default name does not follow that of the journal's table.
         triggers: the supported values of ``trigger``.
         extra: the extra of the distribution that installs the driver.
         drivers: returns the modules that must be importable before an adapter is created.
@@ -70,6 +71,7 @@ class Backend:
     orderings: tuple[str, ...]
     layouts: tuple[str, ...] = ("bridge",)
     side_tables: tuple[str, ...] = ()
+    has_fixed_metadata_table: bool = False
     triggers: tuple[str, ...] = ("row",)
     extra: str = ""
     drivers: Callable[[JournalKeys], Sequence[str]] = lambda _: ()
@@ -110,7 +112,7 @@ class Backend:
             if getattr(journal, key) and (layout.is_own or key not in self.side_tables):
                 yield (key,), f"must be absent: layout {journal.layout} has none on {self.title}"
         renamed = not layout.is_own and journal.table != layout.table
-        if renamed and "metadata_table" in self.side_tables and journal.metadata_table is None:
+        if renamed and self.has_fixed_metadata_table and journal.metadata_table is None:
             what = "is required when table is given: the default may belong to another journal"
             yield ("metadata_table",), what
         yield from self.rules(journal, self)

@@ -32,6 +32,7 @@ CASSANDRA: Final = Backend(
     orderings=("watermark",),
     layouts=("bridge", "actor-ts", "akka-cassandra", "pekko-cassandra"),
     side_tables=("metadata_table", "index_table"),
+    has_fixed_metadata_table=True,
     extra="cassandra",
     drivers=lambda _: ["cassandra"],
     url_rule=_cassandra_url_problem,

@@ -6,7 +6,7 @@ from cassandra.cluster import Session
 
 from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
-from bridge.journals.ports.findings import Finding, Inspection, error, warning
+from bridge.journals.ports.findings import Finding, Inspection, error
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, deletes_without_feed
 from bridge.writer.cassandra.driver import bound
 
@@ -57,11 +57,6 @@ def _third_party_risks(session: Session, table: CassandraTable) -> Iterator[Find
             yield error(problem, SET_PARTITION_SIZE)
             return
     yield from _compaction(session, table)
-    yield warning(
-        "an append that fails for the application may still be stored, and is published; "
-        "if it then writes other events under the same numbers, those are not",
-        "let the application read an entity again after a failed append",
-    )
 
 
 def _compaction(session: Session, table: CassandraTable) -> Iterator[Finding]:

@@ -22,7 +22,14 @@ from bridge.config.backends.sql import GENERIC_PREFIX
 from bridge.drivers.engines import connection_error, limit_waits, require_extra, set_up_mysql
 from bridge.drivers.failures import mark_reached, network_error, was_reached
 from bridge.drivers.renewable_url import current_url
-from bridge.drivers.session_settings import POSTGRES_DEFAULTS, local_settings, postgres_settings
+from bridge.drivers.session_settings import (
+    END_IF_FROZEN,
+    POSTGRES_DEFAULTS,
+    STAY_OPEN,
+    UNTIL_FROZEN,
+    local_settings,
+    postgres_settings,
+)
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
 from bridge.journals.generic.values import as_text
@@ -91,10 +98,15 @@ class GenericSession:
     @contextmanager
     def transaction(self) -> Iterator[Connection]:
         """Run the block in a transaction, which is rolled back if the block raises."""
-        with self._errors(), self._connection.begin():
-            if self.server.on_begin is not None:
-                self._connection.exec_driver_sql(self.server.on_begin)
-            yield self._connection
+        try:
+            with self._errors(), self._connection.begin():
+                if self.server.on_begin is not None:
+                    self._connection.exec_driver_sql(self.server.on_begin)
+                yield self._connection
+        finally:
+            if self.server.on_end is not None and not self._connection.invalidated:
+                with suppress(DBAPIError), self._connection.begin():
+                    self._connection.exec_driver_sql(self.server.on_end)
 
     def require_primary(self) -> None:
         """Raise `SetupError` on a server that is known to be read-only; it may lag behind."""
@@ -167,6 +179,7 @@ class Server:
             the default is such a level.
         on_connect: SQL that makes the relay's commits durable, or lifts statement time-outs.
         on_begin: the same for one transaction, where a pooler may share the session.
+        on_end: undoes an `on_begin` that outlasts its transaction.
         flushes: a query that is true if every commit is flushed to disk; None if it always is.
         is_read_only: a query that is true on a standby; None if only a failed write shows that.
     """
@@ -175,10 +188,13 @@ class Server:
     on_connect: str | None = None
     flushes: str | None = None
     on_begin: str | None = None
+    on_end: str | None = None
     is_read_only: str | None = None
 
 
 _MYSQL: Final = Server(
+    on_begin=END_IF_FROZEN,
+    on_end=STAY_OPEN,
     flushes="SELECT @@GLOBAL.innodb_flush_log_at_trx_commit = 1",
     is_read_only="SELECT CAST(@@GLOBAL.read_only AS CHAR) NOT IN ('0', 'OFF')",
 )
@@ -188,7 +204,12 @@ _SERVERS: Final[Mapping[str, Server]] = {
     "mariadb": _MYSQL,
     "postgresql": Server(
         on_begin=local_settings(
-            {"synchronous_commit": "on", **postgres_settings(0), **POSTGRES_DEFAULTS}
+            {
+                "synchronous_commit": "on",
+                **postgres_settings(0),
+                **POSTGRES_DEFAULTS,
+                **UNTIL_FROZEN,
+            }
         ),
         is_read_only="SELECT pg_is_in_recovery()",
     ),

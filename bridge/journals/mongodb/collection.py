@@ -59,7 +59,7 @@ class MongodbCollection:
     @property
     def metadata(self) -> str:
         """The collection in which actor-ts records deletions."""
-        return self.metadata_name or "events_meta"
+        return self.metadata_name or f"{self.name}_meta"
 
     @property
     def records_deletions(self) -> bool:

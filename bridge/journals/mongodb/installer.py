@@ -17,7 +17,8 @@ from bridge.journals.mongodb.deletions import MongodbDeletions
 from bridge.journals.mongodb.state import STATE, MongodbState
 from bridge.journals.ports.findings import Finding, Inspection, error, refuse, warning
 from bridge.journals.ports.journal import Installer
-from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
+from bridge.journals.ports.risks import Risk
+from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.journals.watermark.install import noting_deletions
 
 __all__ = ["MongodbInstaller"]
@@ -83,7 +84,7 @@ class MongodbInstaller(Installer):
             remove = f"{events}.drop()" + ("" if drop_events else " // only if it is empty")
         else:
             remove = f"{events}.dropIndex({json.dumps(_TIME_INDEX)})"
-        forget = json.dumps({"_id": {"$regex": f"^{'/'.join(self._relay)}(/|$)"}})
+        forget = json.dumps({"_id": {"$regex": self._own_state}})
         return [
             remove,
             f"db.{STATE}.deleteMany({forget})",
@@ -108,7 +109,34 @@ class MongodbInstaller(Installer):
 
     def inspect(self) -> Inspection:
         with self._database() as database:
-            return Inspection(tuple(_findings(database, self._collection, self._ordering)))
+            return Inspection(tuple(_findings(database, self._collection)))
+
+    def risks(self) -> Sequence[Risk]:
+        """Implement `SeesRisks`."""
+        collection = self._collection
+        with self._database() as database:
+            if not collection.records_deletions or (
+                self._ordering != "watermark" and has_change_streams(database[collection.name])
+            ):
+                return []
+            if database[collection.metadata].find_one({"deletedTo": {"$gt": 0}}) is None:
+                return []
+        what = (
+            f"the application deletes events of {collection.name} ({collection.metadata} says so), "
+            "and without the change stream those that the relay has not read are lost"
+        )
+        return [Risk("deleted-events", what, _FOLLOW)]
+
+    def is_in_use(self) -> bool:
+        """Implement `SeesRisks`."""
+        with self._database() as database:
+            own = {"_id": {"$regex": self._own_state}}
+            return database[STATE].find_one(own) is not None
+
+    @property
+    def _own_state(self) -> str:
+        """The pattern for the ids of this relay's documents in `bridge_state`."""
+        return f"^{'/'.join(self._relay)}(/|$)"
 
     def _missing(self, database: MongodbDatabase) -> dict[str, list[tuple[str, int]]]:
         """Return the keys of the indexes to create, by name."""
@@ -147,9 +175,7 @@ def layout_problem(database: MongodbDatabase, collection: MongodbCollection) -> 
     return None
 
 
-def _findings(
-    database: MongodbDatabase, collection: MongodbCollection, ordering: str
-) -> Iterator[Finding]:
+def _findings(database: MongodbDatabase, collection: MongodbCollection) -> Iterator[Finding]:
     problem = layout_problem(database, collection)
     if problem is not None:
         yield problem
@@ -164,13 +190,4 @@ def _findings(
         yield warning(
             f"{collection.name} has no index by time: events are found by scanning every entity",
             "run `bridge init`",
-        )
-    if collection.layout == "actor-ts":
-        deletes = database[collection.metadata].find_one({"deletedTo": {"$gt": 0}}) is not None
-        if deletes and (ordering == "watermark" or not has_change_streams(events)):
-            yield deletes_without_feed(collection.name, f"{collection.metadata} says so", _FOLLOW)
-        yield warning(
-            "an append of several events that fails for the application may have stored the first "
-            "ones, which are published",
-            "let the application read an entity again after a failed append",
         )

@@ -16,6 +16,7 @@ from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError
+from bridge.journals.ports.risks import Risk
 
 __all__ = ["FILTERS_KEY", "MARKS_KEY", "REPORT_KEY", "Marks", "OutboxTable", "RowRefusedError"]
 
@@ -98,6 +99,9 @@ class OutboxTable(Protocol):
 
     def highest_read(self, position: Position) -> int:
         """Return a bound for the numbers of the events before a position."""
+
+    def deletion_risks(self) -> Sequence[Risk]:
+        """Return how `delete` could change other rows. It needs no installation, and no table."""
 
     def delete(self, rows: Sequence[OldRow]) -> int | None:
         """Delete rows in one transaction, and return how many; None if one of them is locked.

@@ -1,6 +1,6 @@
 """Errors and warnings that every backend reports in the same words."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from bridge.core.model.positions import (
     BinlogPosition,
@@ -12,12 +12,14 @@ from bridge.core.model.positions import (
 )
 from bridge.errors import ConfigError, OperatorError, SetupError
 from bridge.journals.ports.findings import Finding, warning
+from bridge.journals.ports.risks import Risk
 from bridge.layouts import Layout
 from bridge.logs import get_logger
 
 __all__ = [
     "IF_REWRITTEN",
     "SAMPLED_ENTITIES",
+    "cascading_clean_up",
     "compacted",
     "deletes_without_feed",
     "holds_events",
@@ -95,6 +97,19 @@ def holds_events(name: str) -> SetupError:
     """Return the error for uninstalling a journal that is not empty."""
     hint = "add --drop-events if the events may be dropped"
     return SetupError(f"{name} holds events; it was not dropped", hint, code="events-present")
+
+
+def cascading_clean_up(display_name: str, foreign_keys: Sequence[Sequence[str]]) -> list[Risk]:
+    """Return the risk of the first of these foreign keys: its name, its table and its action."""
+    return [
+        Risk(
+            "cascading-clean-up",
+            f"foreign key {key} of {table} has ON DELETE {action}, so the clean-up of "
+            f"{display_name} would {'delete' if action == 'CASCADE' else 'change'} rows there",
+            "remove `delete_after_ms`, or create that foreign key again without the action",
+        )
+        for key, table, action in foreign_keys[:1]
+    ]
 
 
 def compacted(display_name: str, evidence: str, hint: str = _HINT) -> Finding:

@@ -21,7 +21,13 @@ from bridge.ops.check import brokers as broker_checks
 from bridge.ops.check.brokers import check_acls, check_publisher
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.poller_records import check_poller_records
-from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
+from bridge.ops.check.result import (
+    CheckResult,
+    Level,
+    catch_errors,
+    result_of_error,
+    result_of_finding,
+)
 from bridge.ops.check.schemas import check_registry
 from bridge.ops.check.sent_mark import check_sent_values
 from bridge.ops.check.topics import (
@@ -41,6 +47,7 @@ from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
 from bridge.ops.topic_plan import TAG_ROWS
 from bridge.relay.hints import complete_hint
+from bridge.relay.risks import hint_of, risk_refusal, risks_at_init, set_up_risks
 from bridge.relay.start_check import ignored_start, require_first_cursor
 from bridge.relay.take_over import TakeOver
 
@@ -73,6 +80,8 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
 def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResult]:
     about = f"journal {context.name}"
     installer = context.open_installer()
+    if risks := risks_at_init(context.config, context.name):
+        yield result_of_error(about, risk_refusal(context.name, risks))
     inspection = installer.inspect()
     yield from (result_of_finding(about, finding) for finding in inspection.findings)
     if any(finding.severity == "error" for finding in inspection.findings):
@@ -128,7 +137,6 @@ class _JournalTopics:
             if any(check.level == "error" for check in acls):
                 return  # the checks below would only fail for the same reason
             yield from self._check_retained_wal(health)
-            yield from self._check_standbys(health)
             yield from self._check_internal_topics()
             try:
                 found = read_cursors_or_fail(self._context)
@@ -138,6 +146,7 @@ class _JournalTopics:
             problems = (identity_mismatch(self._context, health, each.cursor) for each in found)
             mismatch = next(filter(None, problems), None)
             yield from self._check_cursors(found, health, mismatch)
+            yield from self._check_risks(health, has_started=bool(found))
             yield from self._check_routing(found)
             cursor = furthest_behind(stored.cursor for stored in found)
             # A position says nothing about the rows of another database than its own.
@@ -149,13 +158,23 @@ class _JournalTopics:
         for what, hint in retained_wal_problems(self._context.name, kept, limit) if kept else ():
             yield CheckResult("warning", self._about, what, hint)
 
-    def _check_standbys(self, health: JournalHealth) -> Iterator[CheckResult]:
-        for standby in health.standby_slots():
+    def _check_risks(self, health: JournalHealth, *, has_started: bool) -> Iterator[CheckResult]:
+        """Warn a journal that already runs of the risks that a new one would be refused."""
+        risks = {risk.name: risk for risk in set_up_risks(self._context.config, self._context.name)}
+        standbys = health.standby_slots()
+        # The slot exists by now, and its copies say more than the standbys' settings.
+        lacks_sync = bool(standbys and risks.pop("standby-without-slot", None))
+        is_accepted = "standby-without-slot" in self._context.journal.accept_risks
+        for risk in risks.values() if has_started else ():  # else `_check_first_start` has them
+            yield CheckResult("warning", self._about, risk.what, hint_of([risk]))
+        for standby in standbys:
             what = f"a switch-over {switchover_text(standby)}"
             if standby.state == "safe":
                 yield CheckResult("ok", self._about, what)
             else:
-                yield CheckResult("warning", self._about, what, SWITCHOVER_HINT)
+                must_act = not is_accepted and (lacks_sync or standby.state == "unsafe")
+                level: Level = "warning" if must_act else "note"
+                yield CheckResult(level, self._about, what, SWITCHOVER_HINT)
 
     def _check_internal_topics(self) -> Iterator[CheckResult]:
         app, name = self._context.config.app, self._context.name

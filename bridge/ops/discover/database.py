@@ -34,8 +34,10 @@ from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.journals.shared.named_sql import like_pattern, named_statements
 from bridge.layouts import THIRD_PARTY_LAYOUTS
+from bridge.ops.config_text import validated
 from bridge.ops.discover.guessing import status_columns
 from bridge.ops.discover.tables import ColumnFacts, Obstacle, SampledRow, TableFacts
+from bridge.relay.risks import set_up_risks
 
 __all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
 
@@ -111,6 +113,7 @@ class DatabaseSurvey:
     def __init__(self, url: str) -> None:
         if problem := url_problem(url):
             raise ConfigError(f"DATABASE_URL {problem}")
+        self._url = url
         self._backend = backend_of(url)
         self.dialect = self._backend.name
         if (name := self.dialect) not in ("postgresql", "mysql", "sqlite"):
@@ -262,6 +265,18 @@ class DatabaseSurvey:
 
     def obstacles(self, facts: TableFacts) -> list[Obstacle]:
         """Return the settings and privileges that `bridge init` or the relay would miss."""
+        return [*self._missing(facts), *self._risks_of_log()]
+
+    def _risks_of_log(self) -> Iterator[Obstacle]:
+        """Yield what `bridge init` refuses for any table that is read from this server's log."""
+        for ordering in {"wal", "binlog"}.intersection(self._backend.orderings):
+            journals = {"any": {"url": self._url, "layout": "bridge", "ordering": ordering}}
+            kafka = {"bootstrap_servers": "unused:9092"}
+            config = validated({"app": "any", "kafka": kafka, "journals": journals})
+            for risk in set_up_risks(config, "any"):
+                yield Obstacle("log", False, f"{risk.what} → {risk.remedy}")
+
+    def _missing(self, facts: TableFacts) -> list[Obstacle]:
         with self._reading() as conn:
             if self.dialect != "postgresql":
                 return [*self._mysql_obstacles(conn, facts)] if "session" in self._sql else []

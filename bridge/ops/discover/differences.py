@@ -15,7 +15,7 @@ from bridge.ops.discover.database import DatabaseSurvey
 from bridge.ops.discover.guessing import bookkeeping_columns, mark_columns, status_columns, time_ms
 from bridge.ops.discover.tables import ColumnFacts, SampledRow, TableFacts, plain_name, value_at
 
-__all__ = ["differences", "moving_columns", "zone_problems"]
+__all__ = ["differences", "zone_problems"]
 
 _DUE: Final = (
     "(available|scheduled?|due|visible|eligible|ready|delay(ed)?|defer(red)?)"
@@ -37,7 +37,7 @@ _ZONE_HINT: Final = (
 
 
 def differences(
-    table: TableFacts, layout: Layout, now_ms: int, *, reads_wal: bool, knows_records: bool = False
+    table: TableFacts, layout: Layout, now_ms: int, *, knows_records: bool = False
 ) -> list[str]:
     """Return a sentence for each difference; none for an event store.
 
@@ -50,11 +50,6 @@ def differences(
     found = [
         f"Rows are published at once, also if {name} says that they are due later." for name in due
     ]
-    if reads_wal and (moving := moving_columns(table, layout)):
-        found.append(
-            f"An UPDATE of {', '.join(moving)} can move a row to another partition, which "
-            "publishes it again. Stop such updates, or use `install: outbox` in place of `wal`."
-        )
     if sign := _sign_of_update(table, layout):
         found.append(
             f"{sign}. If the application sets it by a later UPDATE, that is not published: "
@@ -62,13 +57,15 @@ def differences(
         )
     if not (layout.id or layout.timestamp):
         found.append(
-            "No id or time orders the present rows, so they may be published out of order. "
-            "Set `columns.id` or `timestamp`, or let the present relay finish them first."
+            "No id or time orders the present rows, so those of one key could be out of order, and "
+            "the relay refuses them. Set `columns.id` or `timestamp`, or let the present relay "
+            "finish them first."
         )
     elif not layout.id:
         found.append(
             f"Only {layout.timestamp} orders the present rows, so those with equal times may be "
-            "published out of order. Set `columns.id`, or let the present relay finish them first."
+            "published out of order; on MySQL the relay refuses them. Set `columns.id`, or let the "
+            "present relay finish them first."
         )
     if knows_records:
         return found
@@ -113,11 +110,6 @@ def zone_problems(journal: Journal, about: str, now_ms: int) -> Iterator[tuple[C
         hours, half = divmod(min(math.ceil((lead_ms - _RECENT_MS) / 1_800_000), 28), 2)
         likely = zone or f"{hours:+03}:{30 * half:02}"
         yield CheckResult(level, about, f"{path} has no time zone, and {what}", hint), likely
-
-
-def moving_columns(table: TableFacts, layout: Layout) -> list[str]:
-    """Return the columns of the partition key that are no part of the event, and may change."""
-    return [name for name in table.partition_key if name not in layout.names]
 
 
 def _due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]:

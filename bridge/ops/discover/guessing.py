@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
+from bridge.layouts.marks import MARK, STATUS, WHEN
 from bridge.layouts.references import reference, written
 from bridge.ops.discover.tables import TableFacts, key_text, plain_name
 
@@ -33,13 +34,16 @@ class Guess(NamedTuple):
     """The value of a configuration key, with its reason. None leaves the key out.
 
     Attributes:
+        reason: becomes a comment in the file, so it must quote no value of a row.
         proved: a poller's records confirm it.
+        seen: the values of rows that the reason speaks of. They go only to standard error.
     """
 
     value: Any
     reason: str = ""
     unsure: bool = False
     proved: bool = False
+    seen: Collection[str] = ()
 
 
 Guesses = dict[str, Guess]
@@ -47,7 +51,6 @@ Guesses = dict[str, Guess]
 
 _OF = "(domain|integration|outbox)?(event|message|msg|evt)"
 _ID = "(id|uuid|guid|identifier|key)"
-_WHEN = "(at|on|date|time|timestamp|ts|utc|ms|millis)"
 _ENTITY = "(aggregate(root)?|agg|entity|stream|persistence|originator)"
 # Patterns for names in lower case without separators, the likeliest first. A match of the first two
 # is trusted if it is the only one.
@@ -78,8 +81,8 @@ _TOPIC: Final = (
 )
 _EVENT_ID: Final = (f"({_OF}|outbox)(id|uuid|guid|identifier)", "id|uuid|guid")
 _TIME: Final = (
-    f"(occurr?ed|occurrence|raised|{_OF}){_WHEN}*{_WHEN}",
-    f"(created?|creation|inserted|added|enqueued|recorded|stored){_WHEN}*|time(stamp)?|ts",
+    f"(occurr?ed|occurrence|raised|{_OF}){WHEN}*{WHEN}",
+    f"(created?|creation|inserted|added|enqueued|recorded|stored){WHEN}*|time(stamp)?|ts",
 )
 _METADATA: Final = (f"({_OF}|kafka|payload|record)?headers?(json)?", f"{_OF}?meta(data)?(json)?")
 _WRAPPER: Final = "|".join((*_METADATA, *_PAYLOAD[:3], "context|properties|attributes"))
@@ -89,20 +92,14 @@ _NO_ENTITY: Final = (
     "|lock|lease|worker|owner|instance|batch|schema|type|routing|session|user|actor|event|message)"
     + _ID
 )
-_MARK: Final = (
-    "(is|was|date|kafka|push|send|publish|processing)?"
-    "(processed|published|sent|dispatched|delivered|relayed|produced|complet(ed|ion))"
-    f"(to(kafka|broker|bus)|flag)?{_WHEN}*"
-)
-_STATUS: Final = "(outbox|publish|send|delivery|processing|event|message)?(status(name|id)?|state)"
 _BOOKKEEPING: Final = (
     ".*(attempt|retry|retries|error|exception|failure|failed|backoff|expir|heartbeat).*"
     "|.*((?<![bc])lock|(?<!re)lease)(ed)?(id|by|owner|token|until|at|on|time)?(utc|ms)?"
     "|(is)?(claim(ed)?(by|at|until|token|owner)|claimed|pending|un(sent|published|processed))"
-    f"|(last|date)?(updated?|modified|modification){_WHEN}*"
-    f"|(last|next)(try|tried|run|sent|poll(ed)?){_WHEN}*|(num|max)?tries|(try|fail|delivery)count"
-    f"|(processed|published|sent|dispatched)by|processing(started)?{_WHEN}*|worker(id)?"
-    f"|dead(letter(ed)?)?({_WHEN}*|reason)|status(changed|updated){_WHEN}*"
+    f"|(last|date)?(updated?|modified|modification){WHEN}*"
+    f"|(last|next)(try|tried|run|sent|poll(ed)?){WHEN}*|(num|max)?tries|(try|fail|delivery)count"
+    f"|(processed|published|sent|dispatched)by|processing(started)?{WHEN}*|worker(id)?"
+    f"|dead(letter(ed)?)?({WHEN}*|reason)|status(changed|updated){WHEN}*"
 )
 _TENANT: Final = "tenant(id|uuid|key|code|name)?"
 _NOT_A_SOURCE: Final = "inbox|incoming|received|consumed|deadletter|dlq|snapshot|archive|failed"
@@ -486,12 +483,12 @@ def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:
 
 def mark_columns(table: TableFacts) -> list[str]:
     """Return the flags and times whose names say that a relay has sent the row."""
-    return list(_ranked((_MARK,), (*_STRINGS, "integer", "time", "boolean"), _kinds(table)))
+    return list(_ranked((MARK,), (*_STRINGS, "integer", "time", "boolean"), _kinds(table)))
 
 
 def status_columns(table: TableFacts) -> list[str]:
     """Return the columns that seem to hold a row's state in another relay."""
-    return list(_ranked((_STATUS,), (*_STRINGS, "integer", "boolean"), _kinds(table)))
+    return list(_ranked((STATUS,), (*_STRINGS, "integer", "boolean"), _kinds(table)))
 
 
 def bookkeeping_columns(table: TableFacts) -> list[str]:

@@ -48,9 +48,11 @@ def topic_name(table: TableFacts, name: str, layout: Layout) -> Guess:
         f"the existing topics that {column} names, so stop their producer first; "
         '"{app}.{tag}" for a trial. `bridge check --connect` says if they need topics.partitioner'
     )
-    if odd := [tag for tag in map(str, table.values(column)) if escape_tag(tag) != tag]:
-        reason += f"; {odd[0]} becomes {escape_tag(odd[0])}, unless topics.map names it"
-    return Guess("{tag}", reason, True)
+    odd = [tag for tag in map(str, table.values(column)) if escape_tag(tag) != tag]
+    if odd:
+        reason += "; a value that is no valid topic name is escaped, unless topics.map names it"
+    examples = [f"{tag} becomes {escape_tag(tag)}" for tag in odd[:1]]
+    return Guess("{tag}", reason, True, seen=examples)
 
 
 def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Guess | None:
@@ -66,13 +68,14 @@ def sent_guess(table: TableFacts, layout: Layout, *, keeps_topics: bool) -> Gues
     sent = sent_rows(table, column, value)
     seen = f"{sum(sent)} of the {len(sent)} sampled rows" if any(sent) else "no sampled row"
     reason = f"rows that have this mark at `bridge init` are not published (found in {seen})"
+    rest: list[str] = []
     if column in status_columns(table):
         rest = [status for status in table.statuses(column) if status not in value[column]]
-        reason += f"; rows with {', '.join(rest[:_LISTED]) or 'any other value'} are published"
+        reason += "; rows with any other value are published"
     for other, its_value in others:
         differs = sent_rows(table, other, its_value) != sent
         reason += f"; or {other}" + (", which marks other rows" if differs else "")
-    return Guess(value, reason, True)
+    return Guess(value, reason, True, seen=rest[:_LISTED])
 
 
 def start_guess(table: TableFacts, layout: Layout) -> Guess | None:
@@ -83,10 +86,9 @@ def start_guess(table: TableFacts, layout: Layout) -> Guess | None:
     column = columns[0]
     reason = f"publishes again the rows that {column} marks as published by another relay; "
     if not layout.is_event_store:
-        seen = ", ".join(table.statuses(column)[:_LISTED]) or "none"
-        reason += f"to skip them, add `sent: {{{column}: [VALUE]}}` to columns (seen: {seen}); "
+        reason += f"to skip them, add `sent: {{{column}: [VALUE]}}` to columns; "
     reason += "`start: now` skips all present rows, so let that relay finish them first"
-    return Guess("beginning", reason, True)
+    return Guess("beginning", reason, True, seen=table.statuses(column)[:_LISTED])
 
 
 def missed_sent_values(mark: SentMark, statuses: Iterable[str]) -> list[str]:

@@ -13,6 +13,7 @@ from bridge.config.backends.known import backend_of
 from bridge.config.columns import Columns, layout_of
 from bridge.errors import ConfigError, SetupError
 from bridge.layouts import Layout
+from bridge.layouts.marks import is_updated_later
 from bridge.ops.config_text import validated
 from bridge.ops.discover.adjustments import (
     key_guesses,
@@ -20,15 +21,12 @@ from bridge.ops.discover.adjustments import (
     tag_guesses,
     trace_guesses,
 )
-from bridge.ops.discover.differences import moving_columns
 from bridge.ops.discover.guessing import (
     Guess,
     Guesses,
     is_outbox,
     likelihood,
     mappings,
-    mark_columns,
-    status_columns,
     unreadable_payload,
 )
 from bridge.ops.discover.payload_type import require_readable_payload
@@ -264,15 +262,12 @@ def _layout(mapping: Guesses) -> Layout:
 
 
 def _orderings(settings: Settings, table: TableFacts, layout: Layout) -> list[Guesses]:
-    marks = (*mark_columns(table), *status_columns(table))
-    moving = [name for name in moving_columns(table, layout) if name in marks]
-    if moving and not layout.sequence_nr:
+    """Return the log and the trigger: no other way reads a row that is deleted at once."""
+    if moving := [name for name in table.partition_key if is_updated_later(layout, name)]:
         reason = f"wal would publish a row again when {moving[0]} moves it to another partition"
         return [{"install": Guess("outbox", reason, True)}]
     logs = [name for name in backend_of(settings.url).orderings if name in ("wal", "binlog")]
-    by_id = Guess("none", "no trigger, but misses rows that are deleted soon; or outbox", True)
-    orderings = [{"ordering": Guess(name)} for name in logs]
-    return [*orderings, {"install": by_id}, {"install": Guess("outbox")}]
+    return [*({"ordering": Guess(name)} for name in logs), {"install": Guess("outbox")}]
 
 
 def _clean_up(settings: Settings, journal: dict[str, Any]) -> int | None:

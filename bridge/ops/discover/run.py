@@ -28,7 +28,8 @@ from bridge.ops.discover.proposal import (
 from bridge.ops.discover.sample import sample_record
 from bridge.ops.discover.stores import propose_store
 from bridge.ops.discover.tables import TableFacts
-from bridge.ops.text import printable
+from bridge.ops.text import listed, printable
+from bridge.relay.risks import risk_refusal
 
 __all__ = ["discover_config"]
 
@@ -80,9 +81,12 @@ def discover_config(
     shown_url, todo = _url_to_show(settings, environ, helm=helm)
     record, parked = sample_record(proposal)
     journal = proposal.config.journals[JOURNAL]
+    # The file goes into version control, so only standard error quotes rows and records.
+    open_questions = ["discover has printed open questions to standard error; read them first"]
+    no_record = "none: no row was read, so the guesses rest on names and types alone"
     advice = {
-        "Proof": poller.proof,
-        "UNSURE": poller.caveats,
+        "Proof": [proof.counts for proof in poller.proof],
+        "UNSURE": open_questions if poller.caveats or parked else [],
         "Topics": poller.account,
         "Before `bridge init`": [*(obstacle.remedy for obstacle in proposal.required), *todo],
         "After `bridge init`, before the relay": poller.next_steps,
@@ -96,15 +100,17 @@ def discover_config(
             proposal.table,
             journal.effective_layout,
             wall_clock_ms(),
-            reads_wal=journal.ordering == "wal",
             knows_records=bool(poller.proof),
         ),
-        f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
     }
-    no_record = "none: no row was read, so the guesses rest on names and types alone"
-    report = advice | {"Sample record": record or ([] if proposal.table.rows else [no_record])}
-    yaml = proposal_yaml(settings, proposal, report, shown_url)
-    notes = _notes(_summary(proposal), advice)
+    with_values = {
+        "Proof": list(map(str, poller.proof)),
+        "UNSURE": poller.caveats,
+        f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
+        "Sample record": record or ([] if proposal.table.rows else [no_record]),
+    }
+    yaml = proposal_yaml(settings, proposal, advice, shown_url)
+    notes = _notes(_summary(proposal), advice | with_values)
     return DiscoveredConfig(yaml, notes, _error(proposal, record, parked))
 
 
@@ -112,17 +118,16 @@ def _discover_store(
     settings: Settings, table: str | None, *, helm: bool, environ: Mapping[str, str]
 ) -> DiscoveredConfig:
     backend = backend_of(settings.url)
-    keys, findings = propose_store(settings, backend, table)
+    keys, findings, risks = propose_store(settings, backend, table)
     shown_url, todo = _url_to_show(settings, environ, helm=helm)
     remarks = [found for found in findings if found.hint != _RUN_INIT]
     advice = {
-        "Before `bridge init`": todo,
-        "Warnings": [f"{found.what} → {found.hint}" for found in remarks],
+        "Before `bridge init`": [*(risk.remedy for risk in risks), *todo],
     }
     yaml = store_yaml(settings, keys, advice, shown_url)
-    return DiscoveredConfig(
-        yaml, _notes([f"{backend.title}: layout {keys['layout']}"], advice), None
-    )
+    warnings = {"Warnings": [f"{found.what} → {found.hint}" for found in remarks]}  # may quote keys
+    notes = _notes([f"{backend.title}: layout {keys['layout']}"], advice | warnings)
+    return DiscoveredConfig(yaml, notes, risk_refusal(JOURNAL, risks) if risks else None)
 
 
 def _url_to_show(
@@ -198,8 +203,13 @@ def _summary(proposal: Proposal) -> list[str]:
     guesses = (proposal.keys | proposal.columns | topics | parts).items()
     return [
         f"{table}: layout {journal.layout}, ordering {journal.effective_ordering}, {how}",
-        *(f"Check {key}: {guess.value}: {guess.reason}" for key, guess in guesses if guess.unsure),
+        *(_question(key, guess) for key, guess in guesses if guess.unsure),
     ]
+
+
+def _question(key: str, guess: Guess) -> str:
+    seen = f" (seen: {listed(guess.seen)})" if guess.seen else ""
+    return f"Check {key}: {guess.value}: {guess.reason}{seen}"
 
 
 def _error(proposal: Proposal, record: list[str], parked: list[str]) -> SetupError | None:

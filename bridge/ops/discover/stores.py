@@ -6,9 +6,11 @@ from typing import NamedTuple
 from bridge.config.backends.model import Backend
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.ports.findings import Finding
+from bridge.journals.ports.risks import Risk
 from bridge.journals.registry import open_installer
 from bridge.ops.config_text import validated
 from bridge.ops.discover.proposal import JOURNAL, Settings
+from bridge.relay.risks import set_up_risks
 
 __all__ = ["StoreProposal", "propose_store"]
 
@@ -18,6 +20,7 @@ class StoreProposal(NamedTuple):
 
     keys: dict[str, str]
     findings: Sequence[Finding]
+    risks: Sequence[Risk]
 
 
 def propose_store(settings: Settings, backend: Backend, table: str | None) -> StoreProposal:
@@ -40,7 +43,7 @@ def propose_store(settings: Settings, backend: Backend, table: str | None) -> St
                 raise
             problems.append(f"{layout}: {e.what}")
         else:
-            return StoreProposal(keys, installer.inspect().findings)
+            return StoreProposal(keys, installer.inspect().findings, set_up_risks(config, JOURNAL))
     raise SetupError(
         "; ".join([f"discover finds no framework's journal in {backend.title}", *problems]),
         "name another table with --table, or write bridge.yaml by hand; for layout bridge, "

@@ -295,6 +295,7 @@ TABLES = {
             "CREATE TABLE emt_archived PARTITION OF emt_default FOR VALUES IN (true)",
         ],
         _emmett,
+        journal={"accept_risks": ["moving-rows"]},  # nothing is archived here
     ),
     "eventuate-tram": LibraryTable(
         "eventuate.message",

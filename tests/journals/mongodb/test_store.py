@@ -133,7 +133,7 @@ def test_a_malformed_document_is_read_as_an_event_to_park(journal: ActorTsSubjec
 def test_events_are_found_without_the_time_index(journal: ActorTsSubject) -> None:
     journal.database["events"].drop_index("bridge_by_time")
     journal.database["events"].create_index([("persistenceId", "hashed")])
-    [warned, _] = journal.installer().inspect().warnings
+    [warned] = journal.installer().inspect().warnings
     assert "no index by time" in warned.what
     reading = Reading(journal)
     journal.commit(("p", 1), ("q", 1))

@@ -57,6 +57,7 @@ def discover(stage, *options, url=None):
     ended = stage.bridge.end_of_call("discover", *arguments, *options)
     assert "s3cr" not in ended.out + ended.err
     stage.bridge.config.write_text(ended.out)
+    stage.discovered = ended
     return ended
 
 
@@ -67,7 +68,9 @@ def relay(stage):
     stage.drain()
     assert stage.values() == {"o-1": [1, 2]}
     record = stage.records()[0]
-    sample = dict(re.findall(r"^#   - (\w+): (.*)", stage.bridge.config.read_text(), re.MULTILINE))
+    shown = stage.discovered.err.partition("Sample record:")[2]
+    sample = dict(re.findall(r"^  (\w+): (.*)", shown, re.MULTILINE))
+    assert not re.search(r"\b(o-1|t-1|Placed)\b", stage.discovered.out)
     headers = {name: value.decode() for name, value in record.headers}
     own = [f"{name}={headers[name]}" for name in headers if not re.match("ce_|bridge_", name)]
     assert sample == {
@@ -116,7 +119,7 @@ def test_a_schema_for_each_tenant_becomes_one_journal(stage):
     for tenant in ("a", "b"):
         stage.sql(f"CREATE SCHEMA t_{tenant}", f"SET search_path = t_{tenant}", _TABLE)
     stage.sql("SET search_path = t_b", _INSERT.format(1))
-    assert f"topic: {stage.app}.t_b" in discover(stage).out
+    assert f"topic: {stage.app}.t_b" in discover(stage).err
     stage.bridge.call("init")
     stage.sql("SET search_path = t_a", _INSERT.format(2))
     stage.drain()
@@ -151,7 +154,7 @@ def test_an_empty_table_with_odd_names_and_helm_values(stage):
     with stage.engine.begin() as conn:
         conn.exec_driver_sql(f"CREATE TABLE {name} (id serial, payload json, {odd} text)", ())
     found = discover(stage, "--helm")
-    assert (found.code, "no row was read" in found.out) == (0, True), found
+    assert (found.code, "no row was read" in found.err) == (0, True), found
     values = YAML(typ="safe").load(found.out)
     journal = values["config"]["journals"]["outbox"]
     assert journal.pop("url_file") == f"/etc/bridge/secrets/{values['secretMounts'][0]}/url"
@@ -159,7 +162,7 @@ def test_an_empty_table_with_odd_names_and_helm_values(stage):
     assert Config.model_validate(values["config"]).journals["outbox"].table == "Outbox %s :x; --"
     with stage.engine.begin() as conn:
         conn.exec_driver_sql(f"INSERT INTO {name} (payload) VALUES (%s)", (json.dumps({"n": 1}),))
-    assert 'value: {"n": 1}' in discover(stage).out
+    assert 'value: {"n": 1}' in discover(stage).err
 
 
 def test_sqlite(tmp_path, kafka, app):
@@ -186,7 +189,7 @@ def test_tenants_with_equal_ids_stay_apart_and_their_archives_stay_out(stage):
         stage.sql(f"ALTER TABLE {table} ADD aggregate_type text NOT NULL DEFAULT 'order'")
         stage.sql(f"CREATE TABLE {table}_archive (LIKE {table})")
     stage.sql("SET search_path = t_a", _INSERT.format(1))
-    assert "key: t_a/o-1" in discover(stage).out
+    assert "key: t_a/o-1" in discover(stage).err
     stage.bridge.call("init")
     stage.sql("SET search_path = t_b", _INSERT.format(1))
     stage.sql("INSERT INTO t_a.outbox_messages_archive SELECT * FROM t_a.outbox_messages")
@@ -250,7 +253,7 @@ def test_a_binary_key_is_published_as_text_or_else_as_hex(stage, trigger):
 
     write(1)
     found = discover(stage)
-    assert ("Check key_format" in found.err, "key: F4908080" in found.out) == (True, True), found
+    assert ("Check key_format" in found.err, "key: F4908080" in found.err) == (True, True), found
     if trigger:
         stage.bridge.config.write_text(re.sub("ordering: .*", "install: outbox", found.out))
     stage.bridge.call("init")

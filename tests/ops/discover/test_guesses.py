@@ -188,12 +188,12 @@ def test_a_pattern_never_takes_in_a_table_of_another_shape():
     assert proposed(*tables).keys["table"].value == "outbox_a"
 
 
-def test_without_the_log_a_trigger_is_the_last_resort():
+def test_without_the_log_only_the_trigger_is_proposed():
     found = proposed(table("outbox", PLAIN), obstacles=[NO_LOG])
     assert (found.keys["install"].value, found.for_log, found.required) == ("outbox", [NO_LOG], [])
     columns = "id:serial stream_id version:integer type data:json"
     store = table("events", columns, unique=("id", "stream_id version"))
-    assert proposed(store, obstacles=[NO_LOG]).keys["install"].value == "none"
+    assert proposed(store, obstacles=[NO_LOG]).keys["install"].value == "outbox"
 
 
 def test_a_table_without_a_payload_is_refused():

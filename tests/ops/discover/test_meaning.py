@@ -34,8 +34,7 @@ def with_default(facts, name):
 
 def warnings(facts):
     journal = proposed(facts).config.journals["outbox"]
-    reads_wal = journal.ordering == "wal"
-    return "\n".join(differences(facts, journal.effective_layout, NOW_MS, reads_wal=reads_wal))
+    return "\n".join(differences(facts, journal.effective_layout, NOW_MS))
 
 
 def test_a_row_that_names_its_topic_keeps_it():
@@ -53,7 +52,8 @@ def test_other_topics_are_new_and_marked():
 
 def test_a_topic_that_is_escaped_is_named():
     found = proposed(table("outbox", KAFKA, ("1", "a/b", "o-1", {})))
-    assert "a/b becomes a--2fb" in found.topics["name"].reason
+    assert found.topics["name"].seen == ["a/b becomes a--2fb"]
+    assert "a/b" not in proposal_yaml(SETTINGS, found, {}, SETTINGS.url)
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,14 @@ def test_the_pollers_mark_is_proposed_and_marked(facts, sent):
 def test_a_mark_whose_values_are_unknown_is_left_to_the_user(column, seen):
     found = proposed(polled(column, [seen]))
     assert "sent" not in found.columns
-    assert f"(seen: {seen}); `start: now`" in unsure(found)["start"]
+    assert ("`start: now`" in unsure(found)["start"], found.keys["start"].seen) == (True, [seen])
+
+
+@pytest.mark.parametrize(("column", "moves"), [("is_archived:boolean", True), ("region", False)])
+def test_a_partition_key_that_changes_rules_out_the_log_for_an_event_store_too(column, moves):
+    store = table("events", f"{STORE} {column}", unique=("id", "stream_id version"))
+    found = proposed(replace(store, partition_key=(column.partition(":")[0],)))
+    assert ("install" in found.keys, "ordering" in found.keys) == (moves, not moves)
 
 
 def test_only_an_outbox_gives_up_its_sequence_numbers_for_the_mark():
@@ -178,7 +185,6 @@ def test_a_named_layout_is_ordered_by_the_tables_own_id_or_time(columns, added):
         (polled("remind_at", [FUTURE]), "remind_at says"),
         (polled("wake_ms:integer", [str(NOW_MS + 3_600_000)]), "wake_ms says"),
         (polled("status", ["Delayed"]), "status says"),
-        (replace(polled("region"), partition_key=("region",)), "UPDATE of region can move"),
         (table("outbox", KAFKA, ("1", "t", "k", {})), "payload is empty in some"),
         (table("outbox", KAFKA, ("7", "t", "k", {"eventId": 7})), "holds the row's id"),
         (table("outbox", f"{KAFKA}?"), "later UPDATE"),

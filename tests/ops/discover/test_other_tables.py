@@ -149,4 +149,4 @@ def test_the_sqlite_table_of_eventsourcing_is_recognised(tmp_path):
     found = discover_config(url, BROKERS, app="app", table=None, helm=False, environ={})
     assert found.error is None
     assert "layout: eventsourcing" in found.yaml
-    assert "type: dogs:Dog.Registered" in found.yaml
+    assert "  type: dogs:Dog.Registered" in found.notes

@@ -91,7 +91,7 @@ def test_the_hint_for_a_large_object_makes_the_payload_readable(stage, statement
     refused = discover(stage)
     assert (refused.code, "column Payload has type oid" in refused.err) == (3, True), refused
     stage.sql(re.findall("`(ALTER .*?)`", refused.err)[statement])
-    assert 'value: {"n": 1}' in discover(stage).out
+    assert 'value: {"n": 1}' in discover(stage).err
 
 
 def _without_topics(notes):
@@ -108,7 +108,7 @@ def test_the_sql_mode_changes_nothing(stage, role):
     for mode in ("ANSI_QUOTES", "ANSI", "NO_BACKSLASH_ESCAPES", "ORACLE", "MSSQL", "TRADITIONAL"):
         in_mode = account.update_query_dict({"sql_mode": mode}).render_as_string(False)
         found = discover(stage, url=in_mode)
-        assert (_without_topics(found.err), "key: o-1" in found.out) == (expected, True), mode
+        assert (_without_topics(found.err), "key: o-1" in found.err) == (expected, True), mode
 
 
 @on_mariadb

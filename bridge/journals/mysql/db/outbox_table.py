@@ -17,6 +17,7 @@ from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, GapsPosition, Position
 from bridge.core.model.rows import JournalRow
 from bridge.drivers.failures import DeadlockError
+from bridge.drivers.session_settings import FROZEN_S
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.db.catalog import (
     INTEGER_TYPES,
@@ -32,7 +33,9 @@ from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.ports.outbox_table import Marks
+from bridge.journals.ports.risks import Risk
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.messages import cascading_clean_up
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
     EVENT_ROWS,
@@ -53,6 +56,8 @@ _FILE = "outbox_table"
 _DELETIONS = ("delete_logged_rows", "delete_copied_rows")
 _STATEMENT_BYTES = 524_288
 _SENT_KEY = fragment("event_key", event_id="sent.event_id", id="sent.id", digest="sent.digest")
+_NO_PROCESS = 1227
+_DENIED = 1142
 
 
 def no_primary_key(table: str) -> SetupError:
@@ -84,6 +89,16 @@ def _with_texts(raw: RawRow) -> RawRow:
     fields = [decoded(value) if at in TEXTS else value for at, value in enumerate(raw)]
     fields[SIZE] = raw[SIZE] + sum(len(raw[at] or b"") for at in TEXTS)
     return tuple(fields)
+
+
+def _sees_all_tables(session: MysqlSession) -> bool:
+    """Return whether the user has a privilege on the whole database, also through a role."""
+    try:
+        return session.refusal(load(_FILE, "try_database_privilege"), [_DENIED]) is None
+    except SetupError as e:
+        if e.code != "journal-unfit":  # that is the missing table
+            raise
+        return True
 
 
 class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
@@ -183,6 +198,18 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         if [name for name in found if found[name].is_primary] == [self._table.layout.identity]:
             return NO_IDS
         return IdRanges.of([number for (number,) in self._rows("shared_numbers")])
+
+    def deletion_risks(self) -> Sequence[Risk]:
+        session, table = self._connected(), self._table.table
+        if session.refusal(load(_FILE, "try_process_privilege"), [_NO_PROCESS]) is None:
+            name = "cascades_mariadb" if session.is_mariadb else "cascades_mysql"
+            return cascading_clean_up(table, session.rows(load(_FILE, name), {"table": table}))
+        found = session.rows(load(_FILE, "visible_cascades"), {"table": table})
+        if found or _sees_all_tables(session):
+            return cascading_clean_up(table, found)
+        what = f"this user cannot see whether the clean-up of {table} would cascade to other tables"
+        remedy = "run `bridge init --relay-role` with this user, or grant it PROCESS on *.*"
+        return [Risk("cascading-clean-up", what, remedy)]
 
     def delete(self, rows: Sequence[OldRow]) -> int | None:
         name = "delete_logged_rows" if self._reads_log else "delete_copied_rows"
@@ -288,5 +315,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         return connect(self._url, f"working on the rows of {self._table.table}")
 
     def _prepare(self, session: MysqlSession, /) -> None:
+        # A listing locks the table until its last row is sent.
+        session.rows(f"SET SESSION net_write_timeout = {FROZEN_S}")
         if not session.value(load(_FILE, "logs_statements")):  # that format refuses the level
             session.rows(load(_FILE, "no_gap_locks"))

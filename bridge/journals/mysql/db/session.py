@@ -13,7 +13,7 @@ from bridge.drivers import mysql
 from bridge.drivers.engines import require_extra
 from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.drivers.renewable_url import current_login, current_url
-from bridge.drivers.session_settings import mysql_settings
+from bridge.drivers.session_settings import END_IF_FROZEN, STAY_OPEN, mysql_settings
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.outbox_table import RowRefusedError
@@ -146,6 +146,17 @@ class MysqlSession:
             with self._errors():
                 self._connection.rollback()
             raise
+
+    @contextmanager
+    def brief_transaction(self) -> Iterator[None]:
+        """Like `transaction`, for one that locks the journal: it ends if this process freezes."""
+        self.rows(END_IF_FROZEN)
+        try:
+            with self.transaction():
+                yield
+        finally:
+            with suppress(BridgeError):  # the connection is lost, which the next statement shows
+                self.rows(STAY_OPEN)
 
     def interrupt(self) -> None:
         """Kill the statement that another thread is running in this session."""

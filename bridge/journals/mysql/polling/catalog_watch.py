@@ -54,7 +54,7 @@ class OutboxWatch:
 
     def _inspect(self) -> list[object]:
         # The transaction's metadata locks keep out `init`, which drops a trigger to replace it.
-        with self._session.transaction():
+        with self._session.brief_transaction():
             version = self._current()
             try:
                 require_fit(self._session, self._table)

@@ -138,9 +138,12 @@ class Ddl:
         ]
         temporary = f"GRANT CREATE TEMPORARY TABLES ON * {to}"
         steps = [MysqlStep(text) for text in (*on_tables, temporary)]
+        names = self._polling_privileges
         if self._table.reader:
-            return [*steps, MysqlStep(f"GRANT {self._binlog_privileges} ON *.* {to}")]
-        optional = (f"GRANT {name} ON *.* {to}" for name in self._polling_privileges)
+            steps.append(MysqlStep(f"GRANT {self._binlog_privileges} ON *.* {to}"))
+            # The clean-up has to see the foreign keys of other tables.
+            names = [] if self._table.delete_after_ms is None else ["PROCESS"]
+        optional = (f"GRANT {name} ON *.* {to}" for name in names)
         return [*steps, *(MysqlStep(text, may_fail=True) for text in optional)]
 
     def revocation(self, account: str | None) -> list[MysqlStep]:

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.journals.mysql.binlog.setup.checks import check_dump, check_retention
+from bridge.journals.mysql.binlog.setup.checks import check_dump
 from bridge.journals.mysql.binlog.setup.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.setup.start import BinlogStart, KeyedStart
 from bridge.journals.mysql.db.catalog import columns, engine_of, key_index
@@ -105,7 +105,6 @@ class MysqlInstaller(Installer):
                 found += tuple(self._check_temporary_tables(session))
                 if self._table.reader:
                     found += tuple(check_dump(session, self._url, self._table))
-                    found += tuple(check_retention(session))
             definer = Definer(session, self._table, Triggers(session, self._table))
             return Inspection((*found, *definer.findings()))
 

@@ -31,7 +31,7 @@ def grant(session: MysqlSession, ddl: Ddl, account: str | None) -> None:
         if not step.may_fail:
             hint = "run `bridge init` as a user that has this privilege WITH GRANT OPTION"
             raise SetupError(what, hint, code="database-privilege")
-        hint = "relays run without it, but poll for the ids of rolled-back events indefinitely"
+        hint = "relays publish without it; as their user, `bridge check --connect` says what fails"
         warn_of_risks([warning(what, hint)])
 
 

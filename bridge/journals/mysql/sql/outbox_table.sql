@@ -175,6 +175,32 @@ FROM (SELECT RIGHT(persistence_id, 32) AS digest, TRUE AS is_receipt FROM bridge
       UNION ALL SELECT {key} COLLATE {collation}, FALSE FROM {journal_table} AS raw) AS digests
 GROUP BY digest HAVING MIN(is_receipt) LIMIT %(limit)s
 
+-- name: cascades_mariadb
+-- InnoDB lists the foreign keys of all databases, but only to a user with PROCESS. Its names are file names.
+SELECT SUBSTRING(id, LOCATE('/', id) + 1), REPLACE(for_name, '/', '.'), IF(type & 1, 'CASCADE', 'SET NULL')
+FROM information_schema.innodb_sys_foreign
+WHERE type & 3 AND LOWER(ref_name) = LOWER(CONCAT(
+  CONVERT(CAST(CONVERT(DATABASE() USING filename) AS BINARY) USING utf8mb3), '/',
+  CONVERT(CAST(CONVERT(%(table)s USING filename) AS BINARY) USING utf8mb3)))
+
+-- name: cascades_mysql
+SELECT SUBSTRING(id, LOCATE('/', id) + 1), REPLACE(for_name, '/', '.'), IF(type & 1, 'CASCADE', 'SET NULL')
+FROM information_schema.innodb_foreign
+WHERE type & 3 AND LOWER(ref_name) = LOWER(CONCAT(DATABASE(), '/', %(table)s))
+
+-- name: try_process_privilege
+SELECT 1 FROM information_schema.innodb_metrics LIMIT 1
+
+-- name: visible_cascades
+-- It lists only the tables on which the user has a privilege. InnoDB never acts on SET DEFAULT.
+SELECT constraint_name, table_name, delete_rule FROM information_schema.referential_constraints
+WHERE constraint_schema = DATABASE() AND unique_constraint_schema = DATABASE()
+  AND referenced_table_name = %(table)s AND delete_rule IN ('CASCADE', 'SET NULL')
+
+-- name: try_database_privilege
+-- The server refuses it before it looks for the table, unless the user may delete in the whole database.
+DELETE FROM bridge_no_such_table WHERE FALSE
+
 -- name: no_lock_wait
 -- MySQL raises the wait to 1 s.
 SET SESSION innodb_lock_wait_timeout = 0

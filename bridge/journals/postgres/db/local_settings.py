@@ -19,7 +19,13 @@ from psycopg.abc import Params
 from psycopg.pq import Format, TransactionStatus
 
 from bridge.drivers import postgres
-from bridge.drivers.session_settings import POSTGRES_DEFAULTS, postgres_settings
+from bridge.drivers.session_settings import (
+    FROZEN_S,
+    POSTGRES_DEFAULTS,
+    UNTIL_FROZEN,
+    local_settings,
+    postgres_settings,
+)
 
 __all__ = ["LocalConnection", "LocalCursor"]
 
@@ -28,6 +34,8 @@ _SETTINGS: Final[Mapping[str, str]] = {
     "plan_cache_mode": "force_custom_plan",
     "jit": "off",
     "client_min_messages": "warning",
+    # A statement keeps its locks while its rows wait for a client that has stopped reading.
+    "tcp_user_timeout": f"{FROZEN_S}s",
 }
 _OF_SESSION: Final[dict[str, str]] = {
     "default_transaction_isolation": "read committed",
@@ -118,6 +126,9 @@ class LocalCursor(psycopg.Cursor[Any]):
 class LocalConnection(postgres.Connection):
     """An autocommit connection whose `transaction` blocks start with the settings.
 
+    The server ends a block that idles, so that a frozen process keeps no lock. A snapshot that has
+    to wait for other work needs a BEGIN of its own.
+
     Attributes:
         unfiltered: a statement that row security would filter fails.
     """
@@ -166,6 +177,6 @@ class LocalConnection(postgres.Connection):
         outermost = self.pgconn.transaction_status == TransactionStatus.IDLE
         with super().transaction(savepoint_name, force_rollback) as transaction:
             if outermost:
-                statements = self.prelude.statements
+                statements = (*self.prelude.statements, local_settings(UNTIL_FROZEN).encode())
                 self.execute(b"; ".join(statements[self.isolation_level is not None :]))
             yield transaction

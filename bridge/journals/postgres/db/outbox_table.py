@@ -17,6 +17,7 @@ from bridge.core.model.positions import Position, WalPosition, WindowPosition
 from bridge.core.model.rows import JournalRow
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import Marks, RowRefusedError
+from bridge.journals.ports.risks import Risk
 from bridge.journals.postgres.db.byte_arrays import ByteArray, ByteArrayDumper
 from bridge.journals.postgres.db.connection import connect, database_errors, own_session
 from bridge.journals.postgres.db.home import located
@@ -36,6 +37,7 @@ from bridge.journals.postgres.db.table_expressions import (
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.messages import cascading_clean_up
 from bridge.journals.shared.outbox_table import (
     BLOCK_ROWS,
     EVENT_ROWS,
@@ -174,6 +176,12 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         name = sql.Identifier(table.schema, table.table).as_string(None)
         params = self._parameters() | {"table": name, "identity": table.layout.identity}
         return IdRanges.of([number for (number,) in self._rows("shared_numbers", **params)])
+
+    def deletion_risks(self) -> Sequence[Risk]:
+        params = {"schema": self._table.schema, "table": self._table.table}
+        with self._session() as conn:
+            found = conn.execute(load(_FILE)["cascades"], params).fetchall()
+        return cascading_clean_up(self._table.display_name, found)
 
     def delete(self, rows: Sequence[OldRow]) -> int | None:
         locations = [row.location for row in rows]

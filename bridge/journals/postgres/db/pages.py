@@ -13,6 +13,7 @@ from psycopg.rows import TupleRow
 from bridge.core.model.losses import LossCause
 from bridge.core.model.positions import BackfillPosition, Position, SortKey
 from bridge.core.model.rows import JournalRow, Page
+from bridge.drivers.session_settings import UNTIL_FROZEN, local_settings
 from bridge.errors import shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.durability import Barrier
@@ -30,9 +31,6 @@ CURSOR_LIFE_S = 20.0
 
 SORT_COST_FACTOR = 10
 """A cursor stays open for at least this many times the duration of its sort."""
-
-IDLE_LIMIT_S = 60
-"""How long that transaction may wait for the next page."""
 
 
 class CatchUpCursor:
@@ -60,7 +58,7 @@ class CatchUpCursor:
         self._conn.execute(
             f"BEGIN ISOLATION LEVEL {self._isolation} READ ONLY; "
             # If publishing stalls, the server ends the transaction and the relay reconnects.
-            f"SET LOCAL idle_in_transaction_session_timeout = '{IDLE_LIMIT_S}s'"
+            f"{local_settings(UNTIL_FROZEN)}"
         )
         self._open = True
         self._conn.execute(

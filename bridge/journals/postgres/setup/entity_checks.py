@@ -31,15 +31,6 @@ KEY_HINT = (
     "or let the application add a unique index"
 )
 
-_JSONB_BY_DESIGN = (
-    "django-outbox-pattern",
-    "emmett",
-    "laravel-event-sourcing",
-    "marten",
-    "message-db",
-)
-"""These frameworks read their own events from jsonb, so it loses nothing that they would see."""
-
 
 def check_merged_ids(
     conn: Connection, table: JournalTable, journal: CatalogRelation
@@ -72,9 +63,6 @@ def check_lossy_columns(
         (layout.payload, "character", "trailing spaces are lost", "text"),
         (layout.timestamp, "real", "times are rounded by up to a minute", "timestamptz"),
     ]
-    if table.layout_name not in _JSONB_BY_DESIGN:
-        loss = "key order, white space and repeated keys are not published as written"
-        losses.append((layout.payload, "jsonb", loss, "json or text"))
     if table.by_id and not all(c.not_null for c in columns if c.name == layout.id):
         yield warning(
             f"column {layout.id} of {table.display_name} may be NULL: such a row would never be "

@@ -235,7 +235,6 @@ def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
         if layout.sequence_nr and not traits.unique_key:
             _require_distinct_keys(conn, _without_parsing(table))
         risks += check_copy(table)
-        risks += _uncertain_order(conn, table) if start != "now" and not layout.parses_text else ()
     warn_of_risks(risks)
     return _Survey(members, traits, damage, is_new)
 
@@ -308,18 +307,6 @@ def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
             "which only one would be published",
             KEY_HINT,
             code="install-conflict",
-        )
-
-
-def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    if table.layout.sequence_nr or table.layout.id or table.layout.timestamp:
-        return
-    entities = Names(table).query(conn, "entity_with_several_rows", journal=stored_source(table))
-    if found := entities.fetchone():
-        yield warning(
-            f"{table.display_name} holds several events of {shortened(repr(found[0]))}: they are "
-            "published in the order of their transaction ids, which an UPDATE changes",
-            "if the application updates these rows, name a rising column: `columns: {id: …}`",
         )
 
 

@@ -11,6 +11,18 @@ WHERE raw.ctid = ANY (%(ctids)s::tid[])
   AND (raw.tableoid::bigint, raw.ctid::text, raw.xmin::text)
       IN (SELECT * FROM unnest(%(table_oids)s::bigint[], %(ctids)s::text[], %(xmins)s::text[]))
 
+-- name: cascades
+-- The foreign keys that act on a deletion from the table, or from a partition or child of it.
+WITH RECURSIVE tables (oid) AS (
+  SELECT c.oid FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+  WHERE n.nspname = %(schema)s AND c.relname = %(table)s
+  UNION SELECT inhrelid FROM pg_catalog.pg_inherits JOIN tables ON inhparent = tables.oid)
+SELECT quote_ident(conname), conrelid::regclass::text,
+       CASE confdeltype WHEN 'c' THEN 'CASCADE' WHEN 'n' THEN 'SET NULL' ELSE 'SET DEFAULT' END
+FROM pg_catalog.pg_constraint
+WHERE contype = 'f' AND confdeltype IN ('c', 'n', 'd') AND confrelid IN (SELECT oid FROM tables)
+ORDER BY conparentid, 2, 1
+
 -- name: marks
 SELECT count(*) FILTER (WHERE is_sent), count(*) FILTER (WHERE NOT is_sent),
        coalesce(max(moment) FILTER (WHERE is_sent), 0)::bigint,

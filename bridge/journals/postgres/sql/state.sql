@@ -61,9 +61,6 @@ AND NOT EXISTS (SELECT FROM {purged} AS noted
 SELECT persistence_id COLLATE "C", sequence_nr FROM {journal} AS j
 GROUP BY 1, 2 HAVING count(*) > 1 LIMIT 1
 
--- name: entity_with_several_rows
-SELECT persistence_id COLLATE "C" FROM {journal} AS j GROUP BY 1 HAVING count(*) > 1 LIMIT 1
-
 -- name: without_order
 -- Finds an entity with two rows that no id or time orders.
 SELECT FROM {journal} AS j GROUP BY persistence_id COLLATE "C", moment HAVING count(*) > 1 LIMIT 1

@@ -24,7 +24,6 @@ from bridge.ops.discover.learning.sources import (
 )
 from bridge.ops.discover.learning.times import time_forms, time_ns
 from bridge.ops.discover.tables import text_at
-from bridge.ops.text import listed
 
 __all__ = ["ContentLearner"]
 
@@ -35,6 +34,7 @@ _SENDING_NS: Final = 60 * 10**9
 
 _MS_NS: Final = 10**6
 _MIN_MADE_UP: Final = 2
+_MIN_ENTITIES: Final = 2
 
 
 class ContentLearner:
@@ -169,14 +169,22 @@ class ContentLearner:
         text, count = Counter(map(json_text, present)).most_common(1)[0]
         if count < MAJORITY * len(present) or not text.isprintable():
             return None
+        # A value that only one entity has may be a customer's data, and stays out of the file.
+        entities = {
+            pair.record.key or pair.row_number
+            for pair, value in zip(self._pairs, found, strict=True)
+            if value is not None and value is not ABSENT and json_text(value) == text
+        }
+        if len(entities) < _MIN_ENTITIES:
+            return None
         keys = _constant_keys(text)
         if count < len(found):
             return Guess(keys, f"only {count} of {len(found)} records have this", unsure=True)
         if count < ENOUGH_RECORDS:
             return Guess(keys, f"{count} records are too few to show a constant", unsure=True)
         if self._unseen_types:
-            reason = f"it may depend on the type, and no record shows {listed(self._unseen_types)}"
-            return Guess(keys, reason, unsure=True)
+            reason = "it may depend on the type, and some types have no record"
+            return Guess(keys, reason, unsure=True, seen=self._unseen_types)
         return proved(keys, count)
 
 

@@ -35,11 +35,17 @@ class TopicProof(NamedTuple):
     without_row: int
     difference: str | None
 
-    def __str__(self) -> str:
+    @property
+    def counts(self) -> str:
+        """The result without any value of a row or a record."""
         text = f"{self.reproduced} of {self.compared} records of `{self.topic}` reproduced"
         if self.without_row:
             text += f" (no row was found for {self.without_row} more)"
-        return f"{text}; first difference: {self.difference}" if self.difference else text
+        return text
+
+    def __str__(self) -> str:
+        difference = f"; first difference: {self.difference}" if self.difference else ""
+        return f"{self.counts}{difference}"
 
 
 def prove(config: Config, journal: str, evidence: Evidence) -> list[TopicProof]:

@@ -19,6 +19,7 @@ __all__ = ["key_columns", "partitioner_guess", "topic_rule"]
 
 _SEPARATORS: Final = "._-"
 _MAX_MAP: Final = 100
+_UNSEEN: Final = "no record shows the topic of some kinds of rows"
 
 
 class TopicRule(NamedTuple):
@@ -53,6 +54,7 @@ def _topic_maps(evidence: Evidence, layout: Layout) -> Iterator[tuple[str, dict[
     known = [name for name in (layout.tag_column, layout.event_type) if name]
     others = [name for name, facts in table.columns.items() if facts.kind in ("text", "enum")]
     others = [name for name in others if name not in changing and can_be_named(name)]
+    keys = {*layout.persistence_id, *(name for name in others if _is_record_key(evidence, name))}
     for source in dict.fromkeys((*known, *others)):
         topics: dict[str | None, Counter[str]] = defaultdict(Counter)
         for pair in pairs:
@@ -60,9 +62,15 @@ def _topic_maps(evidence: Evidence, layout: Layout) -> Iterator[tuple[str, dict[
         found = {value: min(names) for value, names in topics.items() if value and len(names) == 1}
         # A column with another value in each row, such as an id, decides nothing.
         is_rule = source in known or 2 * len(found) <= len(pairs) or _template(found) == "{tag}"
+        # A map of the keys would copy them into the file, and know no later entity.
+        is_map_of_keys = source in keys and source not in known and not _template(found)
         has_one_topic_each = len(found) == len(topics)
-        if has_one_topic_each and is_rule and len(topics) <= _MAX_MAP:
+        if has_one_topic_each and is_rule and not is_map_of_keys and len(topics) <= _MAX_MAP:
             yield source, found
+
+
+def _is_record_key(evidence: Evidence, column: str) -> bool:
+    return all(as_text(pair.record.key) == text_at(pair.row, column) for pair in evidence.pairs)
 
 
 def _template(topics: Mapping[str, str]) -> str | None:
@@ -84,7 +92,7 @@ def _by_template(evidence: Evidence, source: str, template: str) -> TopicRule:
         reason = f"all records are in one topic, so the poller may not choose it by {source}"
         name = Guess(template, reason, unsure=True)
     elif unseen and not names_topic(source):
-        name = Guess(template, f"no record shows the topic of {listed(unseen)}", unsure=True)
+        name = Guess(template, _UNSEEN, unsure=True, seen=unseen)
     return TopicRule({"tags_column": proved(source, records)}, {"name": name})
 
 
@@ -93,11 +101,12 @@ def _one_topic(
 ) -> TopicRule:
     [topic], records = evidence.record_counts, len(evidence.pairs)
     unseen = evidence.unseen_values(layout.tag_column) or evidence.unseen_values(layout.event_type)
-    caveats = [f"no record shows the topic of {listed(unseen)}"] if unseen else []
+    caveats = [_UNSEEN] if unseen else []
     for source, topic_by_value in maps.items():
         if template := _template(topic_by_value):
             caveats.append(f'or `tags_column: {source}` with `name: "{template}"` in topics')
-    tags = Guess(topic, "; ".join(caveats), unsure=True) if caveats else proved(topic, records)
+    unsure = Guess(topic, "; ".join(caveats), unsure=True, seen=unseen)
+    tags = unsure if caveats else proved(topic, records)
     topics = {"name": Guess("{tag}")}
     if escape_tag(topic) != topic:
         topics["map"] = Guess({topic: topic})
@@ -108,9 +117,9 @@ def _by_map(evidence: Evidence, source: str, topics: Mapping[str, str]) -> Topic
     records, unseen = len(evidence.pairs), evidence.unseen_values(source)
     reason = f"the topic for a value of {source} that the map lacks"
     if unseen:
-        reason += f"; no record shows the topic of {listed(unseen)}"
+        reason += f"; {_UNSEEN}"
     section = {
-        "name": Guess("{app}.{tag}", reason, unsure=True),
+        "name": Guess("{app}.{tag}", reason, unsure=True, seen=unseen),
         "map": proved(dict(sorted(topics.items())), records),
     }
     return TopicRule({"tags_column": proved(source, records)}, section)

@@ -10,7 +10,6 @@ from bridge.ops.discover.guessing import Guess, bookkeeping_columns, mark_column
 from bridge.ops.discover.learning.evidence import Evidence
 from bridge.ops.discover.learning.sources import MAJORITY, can_be_named, proved
 from bridge.ops.discover.poller import named_marks, sent_rows
-from bridge.ops.text import listed
 
 __all__ = ["needs_cut_over", "sent_mark"]
 
@@ -88,7 +87,7 @@ def _unnamed_marks(evidence: Evidence, layout: Layout) -> Iterator[tuple[str, An
 
 
 def _guess(mark: _Mark, evidence: Evidence) -> Guess:
-    caveats = []
+    caveats, published = [], []
     if not mark.is_named:
         caveats.append("rows with a record have it, but its name does not say that it means sent")
     if not mark.waiting:
@@ -97,7 +96,8 @@ def _guess(mark: _Mark, evidence: Evidence) -> Guess:
         values = mark.value[mark.column]
         rest = [status for status in evidence.table.statuses(mark.column) if status not in values]
         if isinstance(values, list) and len(rest) > 1:  # one of them may mean given up
-            caveats.append(f"rows with {listed(rest)} are published")
+            caveats.append("rows with any other value are published")
+            published = rest
     if caveats:
-        return Guess(mark.value, "; ".join(caveats), unsure=True)
+        return Guess(mark.value, "; ".join(caveats), unsure=True, seen=published)
     return proved(mark.value, mark.sent)

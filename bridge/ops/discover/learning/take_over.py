@@ -13,7 +13,7 @@ from bridge.ops.discover.database import DatabaseSurvey
 from bridge.ops.discover.guessing import Guess
 from bridge.ops.discover.learning.evidence import Evidence, SeenRows, TopicSearch
 from bridge.ops.discover.learning.learn import Learned, learn
-from bridge.ops.discover.learning.proof import prove
+from bridge.ops.discover.learning.proof import TopicProof, prove
 from bridge.ops.discover.learning.sent_mark import needs_cut_over
 from bridge.ops.discover.learning.topic_survey import TopicSurvey
 from bridge.ops.discover.poller import named_marks, sent_rows
@@ -63,7 +63,7 @@ class PollerComparison(NamedTuple):
 
     proposal: Proposal
     account: Sequence[str] = ()
-    proof: Sequence[str] = ()
+    proof: Sequence[TopicProof] = ()
     caveats: Sequence[str] = ()
     next_steps: Sequence[str] = ()
 
@@ -134,7 +134,7 @@ def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> Poller
         caveats = [f"Consumers of {listed(differing)} would get other records.", *caveats]
     sent = proposal.columns.get("sent")
     next_steps = [_CUT_OVER] if sent and needs_cut_over(sent) else []
-    return PollerComparison(proposal, (), list(map(str, proofs)), caveats, next_steps)
+    return PollerComparison(proposal, (), proofs, caveats, next_steps)
 
 
 def _with_login(settings: Settings, environ: Mapping[str, str]) -> KafkaSettings:

@@ -44,8 +44,7 @@ _UNPROVEN_HINT = (
     "yourself once no consumer needs them"
 )
 _REFUSED_HINT = (
-    "only these rows stay, and they are tried again every 10 minutes: remove what refers to them, "
-    "or give the foreign key an ON DELETE action"
+    "only these rows stay, and they are tried again every 10 minutes: remove what refers to them"
 )
 
 
@@ -68,6 +67,7 @@ class TableCleaner(PurgerThread):
         has_backlog: returns whether the process is busy with publishing.
         starts_now: the journal has ``start: now``, so rows without proof are to be expected.
         request_commits: makes this process's idle shards move their cursors.
+        require_safe: raises if a deletion could change other rows; called before each round's.
     """
 
     def __init__(
@@ -80,9 +80,11 @@ class TableCleaner(PurgerThread):
         *,
         starts_now: bool = False,
         request_commits: Callable[[], None] = lambda: None,
+        require_safe: Callable[[OutboxTable], None] = lambda _table: None,
     ) -> None:
         super().__init__("bridge-clean-up", runtime)
         self._read_proof = read_proof
+        self._require_safe = require_safe
         self._observe = observe
         self._log_unproven = _log.info if starts_now else _log.warning
         self._schedule = CleanUpSchedule(
@@ -168,6 +170,8 @@ class TableCleaner(PurgerThread):
             return 0.0
 
         deletable, unproven = self._decisions.decide(listing, rows)
+        if deletable:
+            self._require_safe(self._statements.table)
         deleted_before = self._report.deleted
         listing.kept.update(self._statements.delete(deletable))
         self._warn_of_unproven(unproven)

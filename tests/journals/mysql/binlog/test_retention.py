@@ -1,17 +1,13 @@
-"""`check` warns of a binary log that is kept for less than a day."""
+"""A binary log that is kept for less than a day is a risk."""
 
 import re
-
-
-def _warnings(journal):
-    return [one for one in journal.installer().inspect().warnings if "less than a day" in one.what]
 
 
 def test_a_short_expiry_is_reported(journal, logging_mysql):
     try:
         for seconds, expected in [(86_399, 1), (86_400, 0), (0, 0)]:
             logging_mysql.run("SET GLOBAL binlog_expire_logs_seconds = %s", seconds)
-            assert len(_warnings(journal)) == expected
+            assert len(journal.installer().risks()) == expected
     finally:
         logging_mysql.run("SET GLOBAL binlog_expire_logs_seconds = DEFAULT")
 
@@ -26,10 +22,10 @@ def test_the_setting_of_rds_is_reported_until_its_hint_is_followed(journal, logg
         )
         for hours in (None, 23):
             run("CALL mysql.rds_set_configuration('binlog retention hours', %s)", hours)
-            [found] = _warnings(journal)
+            [found] = journal.installer().risks()
             run("DELETE FROM mysql.rds_configuration")
-        run(re.search("`(.*)`", found.hint)[1])
-        assert _warnings(journal) == []
+        run(re.search("`(.*)`", found.remedy)[1])
+        assert journal.installer().risks() == []
     finally:
         run("DROP TABLE mysql.rds_configuration")
         run("DROP PROCEDURE IF EXISTS mysql.rds_set_configuration")

@@ -299,10 +299,10 @@ def test_init_refuses_a_table_with_two_events_under_one_key(application: MakeApp
 
 
 def test_check_warns_of_columns_that_lose_data(application: MakeApplication) -> None:
-    ddl = EVENTS.replace("payload text", "payload jsonb").replace("stamp bigint", "stamp real")
+    ddl = EVENTS.replace("payload text", "payload char(9)").replace("stamp bigint", "stamp real")
     app = application(ddl, "actor-ts", "outbox", timestamp_format="s")
     app.init()
-    assert "column payload of public.events has type jsonb" in app.findings("warning")
+    assert "column payload of public.events has type character" in app.findings("warning")
     assert "column timestamp of public.events has type real" in app.findings("warning")
 
 

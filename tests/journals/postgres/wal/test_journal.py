@@ -404,8 +404,7 @@ def test_a_slot_whose_wal_was_removed_is_lost(private_postgres: PostgresFactory)
     shop = Shop(server.create_database(), TABLE)
     reading = caught_up(shop)
     reading.journal.close()
-    warnings = shop.installer().inspect().warnings
-    [found] = (one for one in warnings if "standby" not in one.what)
+    [found] = shop.installer().inspect().warnings
     assert "max_slot_wal_keep_size is 16 MB" in found.what
     for _ in range(4):
         shop.run("SELECT pg_logical_emit_message(false, 'x', repeat('x', 17000000))")

@@ -116,13 +116,6 @@ def test_a_holder_is_no_synchronous_standby_and_lets_the_server_shut_down(privat
             assert conn.execute("SELECT pg_last_wal_replay_lsn()").fetchone() == (None,)
 
 
-def test_check_says_what_a_promotion_loses_before_version_17(database_url):
-    with closing(Shop(database_url, TABLE)) as shop:
-        is_old = int(shop.run("SHOW server_version_num")[0][0]) < 170_000
-        warnings = [found.what for found in shop.installer().inspect().warnings]
-        assert any("deleted before they were read are lost" in one for one in warnings) == is_old
-
-
 def test_running_transactions_are_logged_without_waiting_for_them(database_url):
     with closing(Shop(database_url, TABLE)) as shop, psycopg.connect(database_url) as long:
         long.execute("SELECT pg_current_xact_id()")

@@ -47,6 +47,20 @@ def test_a_proved_file_has_no_mark(run):
     assert found.journal.columns.sent == {"status": ("sent",)}
 
 
+def test_the_file_quotes_no_row_and_no_record(run):
+    facts = outbox(30, row(31, "Secret-type", "secret-a"), row(32, status="secret-b"))
+    facts.rows[0]["payload"] = '{"iban": "secret-iban"}'
+
+    def send(row):
+        key = "secret-key" if row["id"] == "2" else row["aggregate_id"]
+        own = {"user": "secret-user"} if row["id"] == "3" else {}
+        return bare(row, key=key, headers={"class": "shop.Paid", **own})
+
+    found = run(facts, send)
+    assert "secret" not in found.yaml.lower()
+    assert all(value in found.notes for value in ("Secret-type", "secret-b", "secret-key"))
+
+
 def test_without_records_the_proposal_is_that_of_the_table_alone(run):
     found = run(outbox(), count=0, more=[Sent("other", "k", {"total": 99})])
     assert found.journal.topics.name == "{app}.{tag}"

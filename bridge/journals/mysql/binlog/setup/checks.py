@@ -13,10 +13,11 @@ from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlC
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, error
+from bridge.journals.ports.risks import Risk
 from bridge.journals.shared.log.silence import LogSilence
 
-__all__ = ["check_dump", "check_log", "check_retention", "log_privileges"]
+__all__ = ["check_dump", "check_log", "log_privileges", "retention_risks"]
 
 _NEEDED = {
     "log_bin": ("ON", "there is no binary log"),
@@ -85,24 +86,25 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
         yield error(e.what, e.hint or "")
 
 
-def check_retention(session: MysqlSession) -> Iterator[Finding]:
-    """Warn if the server purges its binary log within a day; RDS has its own setting for that."""
+def retention_risks(session: MysqlSession) -> Iterator[Risk]:
+    """Yield a risk if the server purges its log within a day; RDS has its own setting for that."""
     settings: dict[str, str] = dict(session.rows(load("binlog", "settings")))
-    risk = "the binary log is kept for less than a day, and a longer stop of the relays loses it"
+    loss = "the binary log is kept for less than a day, and a longer stop of the relays loses it"
     query = load("binlog", "rds_retention")
     if session.refusal(query, _DENIED_OR_MISSING) is None:
         for (hours,) in session.rows(query):
             if int(hours or 0) * 3_600 < _DAY_S:
-                hint = "run `CALL mysql.rds_set_configuration('binlog retention hours', 168)`"
-                yield warning(f"binlog retention hours is {hours or 'NULL'}: {risk}", hint)
+                what = f"binlog retention hours is {hours or 'NULL'}: {loss}"
+                remedy = "run `CALL mysql.rds_set_configuration('binlog retention hours', 168)`"
+                yield Risk("short-binlog", what, remedy)
     elif "/rdsdbbin/" in settings.get("basedir", ""):
         what = "RDS keeps no binary log by default, and this user may not read that setting"
-        yield warning(what, "grant it SELECT on mysql.rds_configuration")
+        yield Risk("short-binlog", what, "grant the user SELECT on mysql.rds_configuration")
     elif settings.get("binlog_expire_logs_auto_purge") != "OFF":
         seconds = int(settings.get("binlog_expire_logs_seconds", 0))
         if 0 < seconds < _DAY_S:
-            hint = f"set it to 604800 {_WHERE}"
-            yield warning(f"binlog_expire_logs_seconds is {seconds}: {risk}", hint)
+            remedy = f"run `SET GLOBAL binlog_expire_logs_seconds = 604800`, and set it {_WHERE}"
+            yield Risk("short-binlog", f"binlog_expire_logs_seconds is {seconds}: {loss}", remedy)
 
 
 def check_dump(session: MysqlSession, url: str, table: MysqlTable) -> Iterator[Finding]:

@@ -1,10 +1,13 @@
 """The `Installer` for the `binlog` ordering: it also knows which events only the log holds."""
 
+from collections.abc import Sequence
+
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition, Position
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.mysql.binlog.gaps import SkippedEntries, recorded_gap
 from bridge.journals.mysql.binlog.gtid_range import end_now, oldest_retained
+from bridge.journals.mysql.binlog.setup.checks import retention_risks
 from bridge.journals.mysql.binlog.setup.numbered_start import (
     NumberedStart,
     numbering_of,
@@ -13,13 +16,14 @@ from bridge.journals.mysql.binlog.setup.numbered_start import (
 from bridge.journals.mysql.binlog.setup.reset_detector import require_same_log
 from bridge.journals.mysql.binlog.setup.start import PURGED, BinlogStart, start_position
 from bridge.journals.mysql.db.catalog import engine_of
-from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.table import STATE_TABLE
 from bridge.journals.mysql.setup.ddl import Ddl
 from bridge.journals.mysql.setup.inspect import check_primary
 from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.ports.findings import refuse
+from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import StartRecord
 from bridge.journals.shared.log.gap import LOG_GAP_KEY, UNREAD_KEY, log_start_record, unread_flag
 
@@ -37,6 +41,17 @@ class BinlogInstaller(MysqlInstaller):
                     refuse(check_primary(session))
                     write_state(session, self._relay, {UNREAD_KEY: flag})
         super().install(relay_role)
+
+    def risks(self) -> Sequence[Risk]:
+        """Implement `SeesRisks`."""
+        with connect(self._url, "checking the binary log's retention") as session:
+            return list(retention_risks(session))
+
+    def is_in_use(self) -> bool:
+        """Implement `SeesRisks`."""
+        with self._connection() as (session, _):
+            has_state = engine_of(session, STATE_TABLE) is not None
+            return has_state and bool(read_state(session, *self._relay))
 
     def start_record(self) -> StartRecord:
         """Implement `RecordsStart`."""

@@ -28,16 +28,6 @@ _NEEDED = 2
 _SPARE_SLOTS = 2
 """Temporary copies of the slot: one for a shard's relay, one for an operator's command."""
 
-_SIZE = "max_slot_wal_keep_size"
-_DISK = (
-    f"set {_SIZE} to the space that the disk can spare: beyond it the slot is lost and the relay "
-    "reports that, but the server keeps running"
-)
-_LOST = (
-    "after a promotion the relay needs `bridge init` and a re-anchor, and events that the "
-    "application deleted before they were read are lost"
-)
-
 
 def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check the server, and then the slot."""
@@ -56,25 +46,14 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         what = f"{table.display_name} is sealed for an upgrade, and refuses new events"
         yield Finding("error", what, SEALED_HINT, stops_relay=False)
     else:
-        yield from _check_failover(database)
+        if database.slot_status().failover is False:
+            what = f"{database.slot} is not a failover slot, so no standby can copy it"
+            yield warning(what, "run `bridge init`")
         if table.is_outbox_from_log:
             yield from check_renamed(database)
             yield from check_unlisted(database)
         else:
             yield from _check_compaction(database)
-
-
-def _check_failover(database: WalDatabase) -> Iterator[Finding]:
-    """Warn that a promoted standby will not have the slot."""
-    match database.slot_status().failover:
-        case None:
-            yield warning(
-                f"before PostgreSQL 17, standbys do not get the slot {database.slot}: {_LOST}",
-                "upgrade, or have the cluster manager copy the slot (Patroni: a permanent slot); "
-                "ignore this if the server is never replaced by a standby",
-            )
-        case False:
-            yield warning(f"{database.slot} is not a failover slot: {_LOST}", "run `bridge init`")
 
 
 def _check_compaction(database: WalDatabase) -> Iterator[Finding]:
@@ -141,19 +120,9 @@ def check_server(conn: Connection) -> Iterator[Finding]:
             "slot when no relay runs for that long",
             "set it to 0, or above the longest time for which relays may be down",
         )
-    yield from _check_limit(keep)
-
-
-def _check_limit(keep: int | None) -> Iterator[Finding]:
-    if keep is None:
+    if keep is not None and keep < LOW_BYTES:
         yield warning(
-            f"{_SIZE} is not limited: while no relay publishes, the server keeps its write-ahead "
-            "log until its disk is full",
-            _DISK,
-        )
-    elif keep < LOW_BYTES:
-        yield warning(
-            f"{_SIZE} is {keep // 1_048_576} MB: a relay that is down while more than that is "
-            "written loses its slot",
-            _DISK,
+            f"max_slot_wal_keep_size is {keep // 1_048_576} MB: a relay that is down while more "
+            "than that is written loses its slot",
+            "raise it to the space that the disk can spare",
         )

@@ -12,6 +12,7 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.journals.ports.findings import Inspection, refuse
+from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import StartRecord
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, is_pooled
@@ -28,6 +29,7 @@ from bridge.journals.postgres.wal.publication.member_watch import accept_members
 from bridge.journals.postgres.wal.publication.table_watch import tables_of
 from bridge.journals.postgres.wal.publication.unlisted_tables import check_unlisted
 from bridge.journals.postgres.wal.setup.checks import check_publisher, check_server
+from bridge.journals.postgres.wal.setup.risks import wal_risks
 from bridge.journals.postgres.wal.setup.slot_creation import (
     create_publication,
     create_slot,
@@ -108,6 +110,16 @@ class WalInstaller(PostgresInstaller):
         with self._with_slot() as database:
             self._require_replication(database.conn)
             return self._inspect(database.conn)
+
+    def risks(self) -> Sequence[Risk]:
+        """Implement `SeesRisks`."""
+        with self._with_slot() as database:
+            return list(wal_risks(database.conn, self._table))
+
+    def is_in_use(self) -> bool:
+        """Implement `SeesRisks`."""
+        with self._with_slot() as database:
+            return database.installed_slot() is not None
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """Return 0: there is no trigger."""

@@ -1,0 +1,73 @@
+"""Collect a journal's risks, and refuse those that its configuration does not accept.
+
+`bridge discover`, `bridge init`, `bridge check` and the first start all use this list.
+"""
+
+from collections.abc import Iterable, Sequence
+from contextlib import closing
+
+from bridge.config import Config
+from bridge.errors import SetupError
+from bridge.journals.ports.outbox_table import OutboxTable
+from bridge.journals.ports.risks import Risk, SeesRisks
+from bridge.journals.registry import open_installer, open_outbox_table
+
+__all__ = [
+    "clean_up_risks",
+    "hint_of",
+    "refuse_risks",
+    "require_safe_clean_up",
+    "risk_refusal",
+    "risks_at_init",
+    "set_up_risks",
+]
+
+
+def set_up_risks(config: Config, name: str) -> list[Risk]:
+    """Return the unaccepted risks of a journal's ordering on its server and table."""
+    installer = open_installer(config, name)
+    found = installer.risks() if isinstance(installer, SeesRisks) else ()
+    return _unaccepted(config, name, found)
+
+
+def clean_up_risks(config: Config, name: str) -> list[Risk]:
+    """Return the unaccepted risks of ``delete_after_ms``."""
+    if config.journals[name].delete_after_ms is None:
+        return []
+    with closing(open_outbox_table(config, name)) as table:
+        return _unaccepted(config, name, table.deletion_risks())
+
+
+def risks_at_init(config: Config, name: str) -> list[Risk]:
+    """Return the risks that stop `bridge init`. A journal in use needs its upgrades and repairs."""
+    installer = open_installer(config, name)
+    is_new = isinstance(installer, SeesRisks) and not installer.is_in_use()
+    return [*(set_up_risks(config, name) if is_new else ()), *clean_up_risks(config, name)]
+
+
+def require_safe_clean_up(config: Config, name: str, table: OutboxTable) -> None:
+    """Raise `SetupError` if deleting from the journal's table has an unaccepted risk."""
+    refuse_risks(name, _unaccepted(config, name, table.deletion_risks()))
+
+
+def refuse_risks(journal: str, risks: Sequence[Risk]) -> None:
+    """Raise `SetupError` with all risks and their remedies, if there are any."""
+    if risks:
+        raise risk_refusal(journal, risks)
+
+
+def risk_refusal(journal: str, risks: Sequence[Risk]) -> SetupError:
+    """Return the error for these risks, of which there is at least one."""
+    what = "; ".join(risk.what for risk in risks)
+    return SetupError(f"journal {journal}: {what}", hint_of(risks), code="risk-refused")
+
+
+def hint_of(risks: Sequence[Risk]) -> str:
+    """Return the remedies, and the setting that accepts the risks."""
+    remedies = "; and ".join(risk.remedy for risk in risks)
+    names = ", ".join(dict.fromkeys(risk.name for risk in risks))
+    return f"{remedies}. To go on all the same, add `accept_risks: [{names}]` to the journal"
+
+
+def _unaccepted(config: Config, name: str, risks: Iterable[Risk]) -> list[Risk]:
+    return [risk for risk in risks if risk.name not in config.journals[name].accept_risks]
