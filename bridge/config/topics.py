@@ -77,7 +77,8 @@ class Topics(TopicRouting):
 
     Attributes:
         partitions: the partition count of new topics.
-        replication_factor: the replication factor of new topics. -1 is the broker's default.
+        replication_factor: the replication factor of new topics. -1 is three, or fewer on a smaller
+            cluster, or the brokers' default if that is higher.
         max_topics: how many tag topics the relay may create.
         config: Kafka settings of new topics, such as ``retention.ms``.
         create: whether relays create missing topics.

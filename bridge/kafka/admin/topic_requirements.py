@@ -119,7 +119,7 @@ def topic_risks(
         yield TopicRisk(
             f"{has} a single replica on a cluster of {brokers} brokers: a crash of its broker "
             "can lose acknowledged records",
-            f"add replicas {_REASSIGN}; for new topics, set topics.replication_factor",
+            f"add replicas {_REASSIGN}",
         )
 
 

@@ -13,6 +13,7 @@ __all__ = [
     "COMPACTED_TOPIC_CONFIG",
     "IN_SYNC",
     "NO_LIMIT_MS",
+    "SAFE_REPLICAS",
     "TAG_TOPIC_CONFIG",
     "UNCLEAN_ELECTIONS",
     "TopicDefaults",
@@ -27,6 +28,9 @@ NO_LIMIT_MS = 2**63 - 1
 _FOREVER = str(NO_LIMIT_MS)
 IN_SYNC = "min.insync.replicas"
 UNCLEAN_ELECTIONS = "unclean.leader.election.enable"
+
+SAFE_REPLICAS = 3
+"""With so many, two brokers have each record, and a third may be down."""
 
 TAG_TOPIC_CONFIG = {
     "cleanup.policy": "delete",
@@ -80,7 +84,7 @@ class TopicDefaults:
     """How new topics are created.
 
     Attributes:
-        replication_factor: -1 means the broker's default.
+        replication_factor: -1 chooses by the cluster.
         config: the user's settings, which override bridge's and are never dropped.
         create: whether missing topics may be created at all.
         compacted: globs of the names of the compacted tag topics.
@@ -100,9 +104,13 @@ class TopicDefaults:
             del settings["segment.ms"]  # retention deletes whole segments, so they must roll
         return {**settings, **self.config}
 
+    def is_compacted(self, topic: str) -> bool:
+        """Return whether a tag topic is created with compaction."""
+        return matches_any(topic, self.compacted)
+
     def settings_of(self, topic: str) -> dict[str, str]:
         """Return the settings of one tag topic."""
-        if not matches_any(topic, self.compacted):
+        if not self.is_compacted(topic):
             return self.tag_settings
         settings = {**TAG_TOPIC_CONFIG, **COMPACTED_TAG_TOPIC_CONFIG}
         if "max.compaction.lag.ms" in self.config:  # Kafka refuses a maximum below the minimum
@@ -121,9 +129,14 @@ class TopicDefaults:
         return {**COMPACTED_TOPIC_CONFIG, **in_sync}
 
 
-def in_sync_settings(replicas: int) -> dict[str, str]:
-    """Require two in-sync replicas if there are three or more; else keep the broker's default."""
-    return {IN_SYNC: "2"} if replicas >= 3 else {}
+def in_sync_settings(replicas: int, brokers_default: int = 0) -> dict[str, str]:
+    """Require two in-sync replicas of three or more, or as many as the brokers' higher default.
+
+    With fewer replicas the default stands: two would block writes during each restart of a broker.
+    """
+    if replicas < SAFE_REPLICAS:
+        return {}
+    return {IN_SYNC: str(min(replicas, max(2, brokers_default)))}
 
 
 def is_refusal(error: KafkaError) -> bool:

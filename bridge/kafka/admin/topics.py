@@ -5,12 +5,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from itertools import groupby
-from typing import TypeVar
+from itertools import groupby, product
+from typing import NamedTuple, TypeVar
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import (
-    AlterConfigOpType,
     ClusterMetadata,
     ConfigEntry,
     ConfigResource,
@@ -29,6 +28,7 @@ from bridge.kafka.admin.topic_requirements import missing_topic
 from bridge.kafka.admin.topic_settings import (
     IN_SYNC,
     NO_LIMIT_MS,
+    SAFE_REPLICAS,
     UNCLEAN_ELECTIONS,
     TopicDefaults,
     accepted_settings,
@@ -59,10 +59,14 @@ T = TypeVar("T")
 
 _Described = Mapping[str, TopicDescription]
 _UNKNOWN_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._NOENT)
+_NO_ASSIGNMENT = (KafkaError.INVALID_REPLICATION_FACTOR, KafkaError.TOPIC_ALREADY_EXISTS)
 
 _log = get_logger("bridge.kafka")
 
 _METADATA_PAUSE_S = 0.02
+
+_RECORDS_PER_REQUEST = 2_000
+"""A controller writes a record for each new topic, partition and setting, and refuses 10,000."""
 
 _BROKER_LEFT = ("_DESTROY", "_DESTROY_BROKER")
 """librdkafka fails the requests to a broker that has left the cluster. That is no outage."""
@@ -88,6 +92,14 @@ def heads_topic_name(app: str, journal: str) -> str:
     return f"{app}--{journal}--heads"
 
 
+class _Shape(NamedTuple):
+    """What a new topic is created with."""
+
+    partitions: int
+    replicas: int
+    settings: Mapping[str, str]
+
+
 class KafkaTopics:
     """Topic administration; every call raises errors of :mod:`bridge.errors`."""
 
@@ -103,7 +115,8 @@ class KafkaTopics:
         """Create the missing topics, by default as tag topics, and return the facts of all."""
         wanted = list(names)
         described = self._describe(wanted)
-        missing = (name for name in wanted if name not in described)
+        missing = [name for name in wanted if name not in described]
+        missing.sort(key=self.defaults.is_compacted)
         for settings, alike in groupby(missing, self.defaults.settings_of):
             self.create(alike, self.defaults.partitions, config or settings)
         return self.facts(wanted)
@@ -120,12 +133,13 @@ class KafkaTopics:
         if not self.defaults.create:
             raise missing_topic(", ".join(names))
         self._refuse_collisions(names)
-        expected = self._expected_replicas()
-        settings = _with_in_sync(config, expected)
-        created = [name for name in names if self._create(name, partitions, settings)]
+        if not names:
+            return
+        shape = self._shape(names[0], partitions, config)
+        size = max(1, _RECORDS_PER_REQUEST // (1 + partitions + len(shape.settings)))
+        batches = (names[at : at + size] for at in range(0, len(names), size))
+        created = [name for batch in batches for name in self._create(batch, shape)]
         described = self._await(names)
-        for name in () if IN_SYNC in config else created:
-            self._correct_in_sync(described[name], expected)
         # Metadata names a leader some time before that broker has the log and serves it.
         self._list_offsets(_partitions(described[name] for name in created), OffsetKind.END)
 
@@ -135,42 +149,46 @@ class KafkaTopics:
         Raises:
             BridgeError: `create` would fail.
         """
-        config = _with_in_sync(config, self._expected_replicas())
-        if self._refusal_of(name, partitions, config) is None:
+        shape = self._shape(name, partitions, config)
+        if self._refusal_of(name, shape, shape.settings) is None:
             return []
-        return list(self._negotiate(name, partitions, config)[1])
+        return list(self._negotiate(name, shape)[1])
 
-    def _create(self, name: str, partitions: int, config: Mapping[str, str]) -> bool:
-        """Create a topic; False if it exists."""
-        error = self._request_creation(name, partitions, config, validate_only=False)
-        if error is not None and is_refusal(error):
-            accepted, dropped = self._negotiate(name, partitions, config)
-            for setting, reason in dropped.items():
+    def _create(self, names: list[str], shape: _Shape) -> list[str]:
+        """Create topics in one request, and return those that did not exist."""
+        errors = self._request_creation(names, shape, validate_only=False)
+        refused = [name for name, error in errors.items() if is_refusal(error)]
+        while refused:  # a policy may differ by name, but mostly one negotiation serves all
+            accepted, dropped = self._negotiate(refused[0], shape)
+            reduced = shape._replace(settings=accepted)
+            again = self._request_creation(refused, reduced, validate_only=False)
+            errors = {name: error for name, error in errors.items() if name not in refused} | again
+            for name, setting in product((n for n in refused if n not in again), dropped):
                 _log.warning(
                     "topic_setting_dropped",
                     topic=name,
-                    setting=f"{setting}={config[setting]}",
-                    reason=reason,
+                    setting=f"{setting}={shape.settings[setting]}",
+                    reason=dropped[setting],
                 )
-            error = self._request_creation(name, partitions, accepted, validate_only=False)
-        if error is not None and error.code() != KafkaError.TOPIC_ALREADY_EXISTS:
-            raise to_bridge_error(KafkaException(error), f"creating topic {name}")
-        return error is None
+            refused = [name for name in refused[1:] if name in again and is_refusal(again[name])]
+        for name, error in errors.items():
+            if error.code() != KafkaError.TOPIC_ALREADY_EXISTS:
+                raise to_bridge_error(KafkaException(error), f"creating topic {name}")
+        return [name for name in names if name not in errors]
 
-    def _negotiate(
-        self, name: str, partitions: int, config: Mapping[str, str]
-    ) -> tuple[dict[str, str], dict[str, str]]:
+    def _negotiate(self, name: str, shape: _Shape) -> tuple[dict[str, str], dict[str, str]]:
         try:
             brokers = list(self.broker_settings().values())
         except (AclError, SetupError):
             brokers = []
-        optional = optional_settings(config, brokers) - self.defaults.config.keys()
+        optional = optional_settings(shape.settings, brokers) - self.defaults.config.keys()
         return accepted_settings(
-            name, config, optional, partial(self._refusal_of, name, partitions)
+            name, shape.settings, optional, partial(self._refusal_of, name, shape)
         )
 
-    def _refusal_of(self, name: str, partitions: int, config: Mapping[str, str]) -> str | None:
-        error = self._request_creation(name, partitions, config, validate_only=True)
+    def _refusal_of(self, name: str, shape: _Shape, settings: Mapping[str, str]) -> str | None:
+        shape = shape._replace(settings=settings)
+        error = self._request_creation([name], shape, validate_only=True).get(name)
         if error is None or error.code() == KafkaError.TOPIC_ALREADY_EXISTS:
             return None
         if not is_refusal(error):
@@ -178,22 +196,24 @@ class KafkaTopics:
         return error.str()
 
     def _request_creation(
-        self, name: str, partitions: int, config: Mapping[str, str], *, validate_only: bool
-    ) -> KafkaError | None:
-        topic = NewTopic(name, partitions, self.defaults.replication_factor, config=dict(config))
+        self, names: list[str], shape: _Shape, *, validate_only: bool
+    ) -> dict[str, KafkaError]:
+        """Return the error of each topic that has one."""
+        partitions, replicas, settings = shape
         requests = self._admin.create_topics(
-            [topic],
+            [NewTopic(name, partitions, replicas, config=dict(settings)) for name in names],
             validate_only=validate_only,
             operation_timeout=CALL_TIMEOUT_S,
             request_timeout=CALL_TIMEOUT_S,
         )
-        try:
-            self._result(requests[name])
-        except KafkaException as e:
-            error: KafkaError = e.args[0]
-            require_accepted(name, error, self.defaults.config)
-            return error
-        return None
+        errors: dict[str, KafkaError] = {}
+        for name in names:
+            try:
+                self._result(requests[name])
+            except KafkaException as e:
+                errors[name] = e.args[0]
+                require_accepted(name, errors[name], self.defaults.config)
+        return errors
 
     def _result(self, request: "Future[T]") -> T:
         return await_result(request, settings=self._connection)
@@ -407,48 +427,45 @@ class KafkaTopics:
                     code="topic-collision",
                 )
 
-    def _expected_replicas(self) -> int:
-        """Return the replicas that a new topic will probably get; 0 if nothing shows it."""
-        if self.defaults.replication_factor != -1:
-            return self.defaults.replication_factor
+    def _shape(self, name: str, partitions: int, config: Mapping[str, str]) -> _Shape:
+        """Choose the replicas of a new topic, and add the ``min.insync.replicas`` that fits."""
+        replicas = self.defaults.replication_factor
+        needs_defaults = replicas == -1 or replicas >= SAFE_REPLICAS
+        default_replicas, default_in_sync = self._default_replicas() if needs_defaults else (0, 0)
+        if replicas == -1:
+            is_enough = default_replicas >= SAFE_REPLICAS
+            replicas = default_replicas if is_enough else self._possible_replicas(name)
+        in_sync = in_sync_settings(replicas, default_in_sync)
+        return _Shape(partitions, replicas, {**config, **in_sync, **config})  # in its order
+
+    def _default_replicas(self) -> tuple[int, int]:
+        """Return the brokers' defaults for all replicas and for those in sync; 0 if unknown."""
         cluster = self._metadata("listing brokers")
         with suppress(AclError, SetupError):
             ids = [str(broker) for broker in cluster.brokers]
             chosen = random.sample(ids, min(1, len(ids)))  # a retry must not wait for the same one
             for found in self._settings(ResourceType.BROKER, chosen, "broker settings").values():
                 if default := found.get("default.replication.factor"):
-                    return int(default)
+                    return int(default), int(found.get(IN_SYNC, 0))
         # Kafka's own topics have replication factors of their own.
         topics = (topic for name, topic in cluster.topics.items() if not name.startswith("__"))
-        return min((len(p.replicas) for t in topics for p in t.partitions.values()), default=0)
+        return min((len(p.replicas) for t in topics for p in t.partitions.values()), default=0), 0
 
-    def _correct_in_sync(self, topic: TopicDescription, expected: int) -> None:
-        """Fit ``min.insync.replicas`` to a new topic that did not get the expected replicas.
+    def _possible_replicas(self, name: str) -> int:
+        """Return `SAFE_REPLICAS`, or the number of brokers if there are fewer.
 
-        The default that counts is the controller's, which clients cannot read.
+        A broker that is down must count, or the topic would lack its replica for good. Metadata
+        shows it only if it has a replica already, but a KRaft controller knows each that has
+        registered, and assigns replicas to it.
         """
-        wanted = in_sync_settings(_replicas(topic))
-        if wanted == in_sync_settings(expected):
-            return
-        operation = AlterConfigOpType.SET if wanted else AlterConfigOpType.DELETE
-        entry = ConfigEntry(IN_SYNC, wanted.get(IN_SYNC, ""), incremental_operation=operation)
-        resource = ConfigResource(ResourceType.TOPIC, topic.name, incremental_configs=[entry])
-        requests = self._admin.incremental_alter_configs([resource], request_timeout=CALL_TIMEOUT_S)
-        try:
-            self._result(requests[resource])
-        except KafkaException as e:  # the relay's ACLs do not include AlterConfigs
-            _log.warning(
-                "topic_replicas_unexpected",
-                topic=topic.name,
-                replicas=_replicas(topic),
-                error=e.args[0].str(),
-                hint=f"set {IN_SYNC}={wanted.get(IN_SYNC, 1)} on the topic, and "
-                "topics.replication_factor for new ones",
-            )
-
-
-def _with_in_sync(config: Mapping[str, str], replicas: int) -> dict[str, str]:
-    return {**config, **in_sync_settings(replicas), **config}  # keeps the order of `config`
+        for replicas in range(SAFE_REPLICAS, self.broker_count(), -1):
+            trial = _Shape(1, replicas, {})
+            error = self._request_creation([name], trial, validate_only=True).get(name)
+            if error is None or is_refusal(error):  # a policy is asked after the assignment
+                return replicas
+            if error.code() not in _NO_ASSIGNMENT:
+                raise to_bridge_error(KafkaException(error), f"creating topic {name}")
+        return min(SAFE_REPLICAS, self.broker_count())
 
 
 def _replicas(topic: TopicDescription) -> int:

@@ -73,26 +73,55 @@ class TopicCatalog:
         self._facts: dict[str, TopicFacts] = {}
         self._partitions: dict[str, int] = {}
 
-    def usable_together(self, lists: Iterable[Sequence[str]]) -> Mapping[str, TopicFacts | str]:
+    def usable_together(self, lists: Sequence[Sequence[str]]) -> Mapping[str, TopicFacts | str]:
         """Like `usable`, but create no topic of a list unless `max_topics` leaves room for all.
 
         An event is sent to all its topics or to none, so it must not use up the others' room.
         """
         refused: dict[str, TopicFacts | str] = {}
+        ensured = self._ensure(self._with_room(lists))
         for names in lists:
             missing = {name for name in names if name not in self._facts}
             if len(missing) > self._max_topics - len(self._facts):
                 refused |= {name: self._over_limit(name) for name in missing}
             elif missing:
-                found = self.usable(missing)
+                found = self._usable(missing, ensured)
                 refused |= {name: found[name] for name in missing if name not in self._facts}
         return {**refused, **self._facts} if refused else self._facts
+
+    def _with_room(self, lists: Iterable[Sequence[str]]) -> list[str]:
+        """Return the new topics for which `max_topics` has room even if none is refused."""
+        room, chosen = self._max_topics - len(self._facts), dict[str, None]()
+        for names in lists:
+            new = sorted({n for n in names if n not in self._facts and n not in chosen})
+            if len(chosen) + len(new) <= room:
+                chosen |= dict.fromkeys(new)
+        return [name for name in chosen if not self._names.other_owner(name)]
+
+    def _ensure(self, names: Sequence[str]) -> dict[str, TopicFacts | str]:
+        """Create topics together, which takes about as long as one; bisect for any that fails."""
+        if not names:
+            return {}
+        try:
+            return dict(self._admin.ensure(names))
+        except (SetupError, OperatorError) as e:
+            if e.code in _FATAL_FOR_ALL:
+                raise  # no topic's fault, so no entity must be parked
+            if len(names) == 1:
+                return {names[0]: f"topic {names[0]} cannot be created: {e.what}"}
+        half = len(names) // 2
+        return self._ensure(names[:half]) | self._ensure(names[half:])
 
     def _over_limit(self, name: str) -> str:
         return f"topic {name} would exceed topics.max_topics={self._max_topics}"
 
     def usable(self, wanted: Iterable[str]) -> Mapping[str, TopicFacts | str]:
         """Return each topic's facts, or why it is unusable; raise `SetupError` for its policy."""
+        return self._usable(wanted, {})
+
+    def _usable(
+        self, wanted: Iterable[str], ensured: Mapping[str, TopicFacts | str]
+    ) -> Mapping[str, TopicFacts | str]:
         missing = sorted(set(wanted) - self._facts.keys())
         if not missing:
             return self._facts
@@ -102,12 +131,9 @@ class TopicCatalog:
             if other := self._names.other_owner(name):
                 refused[name] = f"topic {name} belongs to journal {other}"
                 continue
-            try:
-                facts = self._admin.ensure([name])[name]
-            except (SetupError, OperatorError) as e:
-                if e.code in _FATAL_FOR_ALL:
-                    raise  # not this topic's fault, so its entities must not be parked
-                refused[name] = f"topic {name} cannot be created: {e.what}"
+            facts = ensured.get(name) or self._ensure([name])[name]
+            if isinstance(facts, str):
+                refused[name] = facts
             else:
                 self._require_policy(facts)
                 self._seen(facts)
