@@ -164,7 +164,7 @@ class JournalKeys(Section):
     message_prefix: Identifier | None = None
     metadata_table: Identifier | None = None
     index_table: Identifier | None = None
-    durability: Durability = "flushed"
+    durability: Durability = "synchronous"
     on_inversion: Literal["stop", "late"] = "stop"
     # Up to ten years. For longer, use -1.
     outbox_retention_ms: Annotated[WholeNumber, Field(ge=-1, le=315_360_000_000)] = 0

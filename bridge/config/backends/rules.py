@@ -6,6 +6,7 @@ from typing import Final
 from bridge.config.backends.model import Backend
 from bridge.config.journal_keys import JournalKeys, Watermark
 from bridge.config.section import Violation
+from bridge.config.values import Standbys
 from bridge.drivers.url_parts import UrlParts
 from bridge.layouts import BRIDGE
 
@@ -48,7 +49,7 @@ def sql_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
     if journal.ordering == "counter":
         if not journal.effective_layout.is_own:
             yield ("ordering",), "counter needs layout bridge: writers take ids from the counter"
-        if journal.standbys:
+        if isinstance(journal.durability, Standbys):
             yield ("durability",), "standbys are not waited for with ordering counter: use flushed"
 
 
@@ -69,7 +70,7 @@ def no_schema(
 
 def no_standbys(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
     """Refuse ``durability: {standbys: N}``."""
-    if journal.standbys:
+    if isinstance(journal.durability, Standbys):
         yield ("durability",), f"bridge cannot wait for standbys on {backend.title}: use flushed"
 
 
@@ -100,7 +101,7 @@ def unordered_rules(
     if journal.start == "now":
         yield ("start",), f"now is not possible on {title}: it has no commit order"
     yield from no_schema(journal, backend, path)
-    if journal.standbys:
+    if isinstance(journal.durability, Standbys):
         yield (
             ("durability",),
             f"standbys are not counted on {title}, reads use a quorum: use flushed",

@@ -6,6 +6,7 @@ gone and its id is allocated again. So the redo log must be flushed up to the LS
 the rows were read.
 """
 
+import math
 import time
 from weakref import WeakSet
 
@@ -15,7 +16,7 @@ from bridge.journals.mysql.db.state import write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.retry import attempts
 
-__all__ = ["log_positions", "make_durable"]
+__all__ = ["SemiSyncBarrier", "log_positions", "make_durable"]
 
 FORCE_FLUSH_AFTER_S = 0.003
 """How long to wait for the writers' own flushes before forcing one."""
@@ -24,6 +25,7 @@ FLUSH_LIMIT_S = 30.0
 """Far above `innodb_flush_log_at_timeout`, whose default is one second."""
 
 _PAUSE_S = 0.001
+_SETTING_AGE_S = 5.0
 
 _forcing: WeakSet[MysqlSession] = WeakSet()
 """The sessions whose last barrier had to force a flush."""
@@ -68,6 +70,32 @@ def make_durable(session: MysqlSession, relay: tuple[str, str], *, by_commit: bo
             "check the server's disk and innodb_flush_log_at_timeout",
             code="database-unavailable",
         )
+
+
+class SemiSyncBarrier:
+    """Waits for MariaDB's semi-synchronous replica, if the server has one.
+
+    MariaDB shows a transaction before a replica has acknowledged it. MySQL's readers need no such
+    wait: their own commit or `gtid_executed` follows the acknowledgement.
+
+    Args:
+        is_wanted: False for ``durability: flushed``, and for a command that may not write.
+    """
+
+    def __init__(self, relay: tuple[str, str], *, is_wanted: bool) -> None:
+        self._relay = relay
+        self._is_wanted = is_wanted
+        self._is_enabled, self._checked_s = False, -math.inf
+
+    def wait(self, session: MysqlSession) -> None:
+        """Commit something: a replica acknowledges it only with the whole log before it."""
+        if not (self._is_wanted and session.is_mariadb):
+            return
+        if time.monotonic() > self._checked_s + _SETTING_AGE_S:
+            self._is_enabled = bool(session.value("SELECT @@GLOBAL.rpl_semi_sync_master_enabled"))
+            self._checked_s = time.monotonic()
+        if self._is_enabled:
+            _commit_something(session, self._relay)
 
 
 def _await_flush(session: MysqlSession, lsn: int, limit_s: float) -> bool:

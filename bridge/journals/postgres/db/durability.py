@@ -74,8 +74,9 @@ class DurabilityBarrier:
 
     Args:
         standbys: their number; ``synchronous`` for those that `synchronous_standby_names` requires.
-        commit: synchronously commits a row. It is called if the role may not emit a logical
-            message, and where a local flush is not durable.
+        commit: synchronously commits a row; with ``synchronous``, also on those standbys. It is
+            called if the role may not emit a logical message or see the standbys' positions, and
+            where a local flush is not durable.
     """
 
     writes = False
@@ -86,17 +87,20 @@ class DurabilityBarrier:
         self._standbys = standbys
         self._commit = commit
         self._may_emit = self._flush_is_durable = True
-        self._durable = 0
+        self._durable = self._flushed = 0
+        self._has_synchronous = False
+        self._seen = 0  # the LSN at which `_has_synchronous` was read
         self._timeline: int | None = None
 
     def reset(self, timeline: int) -> None:
         """Forget the durable LSN: a new connection may reach a server that has lost it."""
-        self._durable, self._timeline, self._may_emit = 0, timeline, True
+        self._durable = self._flushed = self._seen = 0
+        self._timeline, self._may_emit = timeline, True
 
     def now(self, conn: Connection[TupleRow]) -> tuple[PgSnapshot, int]:
         """Return the current snapshot, and an LSN that includes every commit that it sees."""
         try:
-            [(snapshot, inserted, flushed, timeline, durable)] = conn.execute(
+            [(snapshot, inserted, flushed, timeline, durable, has_synchronous)] = conn.execute(
                 load("barrier")["now"]
             )
         except psycopg.Error as error:
@@ -108,22 +112,30 @@ class DurabilityBarrier:
         if self._timeline not in (None, int(timeline, 16)):  # a pooler keeps its clients connected
             raise outage("PostgreSQL: the connection now leads to another primary")
         self.note_flushed(lsn(flushed))
+        self.note_standbys(lsn(inserted), has_synchronous=has_synchronous)
         return PgSnapshot.parse(snapshot), lsn(inserted)
+
+    def note_standbys(self, position: int, *, has_synchronous: bool) -> None:
+        """Record whether `synchronous_standby_names` was set when the WAL had reached an LSN."""
+        self._seen, self._has_synchronous = position, has_synchronous
 
     def note_flushed(self, position: int) -> None:
         """Record a flush LSN that the server has reported."""
-        if self._flush_is_durable and not self._standbys:
-            self._durable = max(self._durable, position)
+        self._flushed = max(self._flushed, position)
 
     def wait_for(self, conn: Connection[TupleRow], position: int) -> None:
         """Wait until all WAL up to `position` is durable."""
         if position <= self._durable:
             return
-        if self._commit and not self._flush_is_durable:
+        is_synchronous = self._standbys == "synchronous"
+        if is_synchronous and position > self._seen:
+            self.now(conn)
+        is_committed = not self._flush_is_durable
+        if self._commit and is_committed:
             self._commit(conn)
-        else:
+        elif position > self._flushed:
             self._flush(conn, position)
-        if self._standbys:
+        if self._has_standbys and not (is_synchronous and is_committed):
             self._await_standbys(conn, position)
         self._durable = position
 
@@ -135,11 +147,15 @@ class DurabilityBarrier:
 
     def wait_for_witness(self, conn: Connection[TupleRow]) -> None:
         """Wait until the standbys have a new witness; one that lacked it would look restored."""
-        if self._standbys or not self._flush_is_durable:
+        if self._has_standbys or not self._flush_is_durable:
             self.wait_for_current(conn)
 
     def log(self, position: int | None) -> str | None:
         return None if position is None else str(position)
+
+    @property
+    def _has_standbys(self) -> bool:
+        return self._has_synchronous if self._standbys == "synchronous" else bool(self._standbys)
 
     def _flush(self, conn: Connection[TupleRow], position: int) -> None:
         deadline = time.monotonic() + FORCE_FLUSH_AFTER_S
@@ -172,24 +188,37 @@ class DurabilityBarrier:
 
     def _await_standbys(self, conn: Connection[TupleRow], position: int) -> None:
         text = lsn_text(position)
-        values = {"lsn": text, "synchronous": self._standbys == "synchronous"}
+        is_synchronous = self._standbys == "synchronous"
+        # A commit that the standbys confirm shows that they have all earlier WAL, to any role.
+        confirm = self._commit if is_synchronous else None
+        values = {"lsn": text, "synchronous": is_synchronous}
         for _ in attempts(STANDBY_LIMIT_S, _PAUSE_S):
-            [row] = conn.execute(load("barrier")["standbys"], values)
+            try:
+                [row] = conn.execute(load("barrier")["standbys"], values)
+            except psycopg.Error as error:
+                if not (confirm and is_refusal(error)):
+                    raise
+                confirm(conn)
+                return
             reached, connected, cloning, hidden, names = row
             needed = _required(names) if self._standbys == "synchronous" else self._standbys
             if reached >= needed:
                 return
+            if hidden and confirm:
+                confirm(conn)
+                return
             if hidden:
                 raise SetupError(
                     "PostgreSQL hides the standbys' positions from the relay's role",
-                    "grant it pg_monitor, or use durability: flushed",
+                    "grant it pg_monitor, or use durability: synchronous",
                     code="database-privilege",
                 )
         clone = "; a base backup is running, which may be cloning one" if cloning else ""
         raise UnavailableError(
             f"PostgreSQL: {reached} of {needed} standbys have flushed WAL position "
             f"{text}, {connected} physical standbys are connected{clone}",
-            "bring the standbys back; until then nothing is published",
+            "bring the standbys back; until then nothing is published, unless you set "
+            "`durability: flushed`",
             code="database-standbys",
         )
 

@@ -40,8 +40,9 @@ class PostgresReader:
         self._label = f"bridge relay {'/'.join(target.relay)}"
         self._state = PostgresState(target.relay, table)
         self._witness = Witness(self._state, shard=options.shard.number)
+        self._markers = self._state.markers(synchronous=target.standbys == "synchronous")
         self._barrier = DurabilityBarrier(
-            target.standbys, lambda conn: self._state.markers().flush(conn, options.shard.number)
+            target.standbys, lambda conn: self._markers.flush(conn, options.shard.number)
         )
         self._durability: Barrier = self._barrier  # a polling reader may choose another
         self._queries = ReadQueries(table, options.limits)

@@ -14,7 +14,7 @@ from bridge.journals.postgres.db.refusals import attempt, refusal
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.timelines import REPLICATION_HINT
-from bridge.journals.postgres.db.wal_functions import check_wal_functions, usable_timeline
+from bridge.journals.postgres.db.wal_functions import check_wal_functions
 from bridge.journals.postgres.wal.setup.checks import check_replication
 
 __all__ = ["check_durability", "check_needs", "check_relay_role", "check_trigger_needs", "needs_of"]
@@ -166,21 +166,20 @@ def check_trigger_needs(conn: Connection, table: JournalTable) -> Iterator[Findi
 
 def check_durability(conn: Connection, standbys: StandbyCount, role: str) -> Iterator[Finding]:
     """Try the query by which the current role, named `role`, would wait for standbys."""
-    if not standbys or (standbys == "synchronous" and usable_timeline(conn) is None):
-        return  # without LSNs, the relay's own commit waits for them
+    if standbys in (0, "synchronous"):
+        return  # if it cannot see them, the relay's own commit waits for them
     if refused := list(check_wal_functions(conn, "standbys")):
         yield from refused
         return
     params = {"lsn": "0/0", "synchronous": False}
     found = attempt(conn, load("barrier")["standbys"], params)
     what = f"role {role} cannot see the standbys' positions, which `durability` waits for"
-    hint = "grant it pg_monitor, or use durability: flushed"
+    hint = "grant it pg_monitor, or use durability: synchronous"
     if isinstance(found, str):
         yield error(f"{what}: {found}", hint, code="database-privilege")
     elif conn.execute(load(_FILE)["sees_standbys"].encode()).fetchone() != (True,):
-        [(*_, hidden, names)] = found
-        waits = hidden and (standbys != "synchronous" or names)
-        yield error(what, hint, code="database-privilege") if waits else warning(what, hint)
+        [(*_, hidden, _)] = found
+        yield error(what, hint, code="database-privilege") if hidden else warning(what, hint)
 
 
 def _check_connection_limit(conn: Connection, role: str) -> Iterator[Finding]:

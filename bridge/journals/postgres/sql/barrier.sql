@@ -6,7 +6,8 @@ SELECT pg_current_snapshot()::text,
        pg_current_wal_insert_lsn()::text,
        pg_current_wal_flush_lsn()::text,
        substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8),
-       coalesce(current_setting('neon.timeline_id', true), '') = ''
+       coalesce(current_setting('neon.timeline_id', true), '') = '',
+       current_setting('synchronous_standby_names') <> ''
 
 -- name: timeline
 -- Calls every WAL function of `now`. Neon's WAL is durable only on its safekeepers.
@@ -34,9 +35,11 @@ SELECT ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(
 
 -- name: standbys
 -- A logical walsender is connected to a database. pg_basebackup and pg_receivewal report no replay
--- position. Without pg_monitor, a role sees no state.
-SELECT count(*) FILTER (WHERE physical AND flush_lsn >= %(lsn)s::pg_lsn
-                          AND (NOT %(synchronous)s OR sync_state IN ('sync', 'quorum'))),
+-- position. Without pg_monitor, a role sees no state. Commits may wait for any of these, such as
+-- for a backup server, so each counts as a synchronous standby if the server says so.
+SELECT count(*) FILTER (WHERE flush_lsn >= %(lsn)s::pg_lsn
+                          AND CASE WHEN %(synchronous)s THEN sync_state IN ('sync', 'quorum')
+                                   ELSE physical END),
        count(*) FILTER (WHERE physical),
        count(*) FILTER (WHERE sender.state = 'backup'),
        count(*) FILTER (WHERE sender.state IS NULL),

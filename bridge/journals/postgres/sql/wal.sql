@@ -35,7 +35,8 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
        CASE WHEN slot.slot_name IS NULL
             THEN EXISTS (SELECT FROM {state}
                          WHERE app = {app} AND journal = {journal} AND key = 'sealed' AND value <> '')
-            ELSE false END AS is_sealed
+            ELSE false END AS is_sealed,
+       current_setting('synchronous_standby_names') <> '' AS has_synchronous
 FROM (SELECT) AS always
 LEFT JOIN pg_catalog.pg_replication_slots AS slot
   ON slot.slot_name = {slot} AND slot.database = pg_catalog.current_database()

@@ -79,6 +79,7 @@ class _Session:
     Attributes:
         at: the WAL reader's position; None if it is unknown, so that the next read seeks.
         arrived: the LSN that includes a row for which the reader has just waited.
+        to_confirm: the LSN that must be durable before the current page is returned.
         overtaken_before: the backfill may be newer than the events before this LSN, so they are
             marked as late.
     """
@@ -95,6 +96,7 @@ class _Session:
     overtaken_before: int
     at: WalPosition | None = None
     arrived: int | None = None
+    to_confirm: int = 0
     copy: SlotCopy | None = None
 
     @property
@@ -156,6 +158,8 @@ class WalJournal(PostgresReader, ABC):
                 case _:
                     raise wrong_ordering(self.display_name, position)
             self._require_complete(session, position, moves=page.end != position)
+            # After that check, whose query has told the barrier of the standbys.
+            self._barrier.wait_for(session.conn, session.to_confirm)
             return page
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
@@ -309,8 +313,7 @@ class WalJournal(PostgresReader, ABC):
         log = end.lsn + 1 if end.rows else end.lsn
         # The server decodes only transactions that it has flushed.
         self._barrier.note_flushed(max(flushed, log if found else 0))
-        if found or settle:
-            self._barrier.wait_for(session.conn, log)
+        session.to_confirm = log if found or settle else 0
         if found:
             try:
                 rows, taken = self._events(session, found, position)
@@ -344,6 +347,7 @@ class WalJournal(PostgresReader, ABC):
     def _require_complete(self, session: _Session, position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
         now = session.guard.check(session.slot, position, moves=moves)
+        self._barrier.note_standbys(now.flushed, has_synchronous=now.has_synchronous)
         if session.copy is not None and not session.copy.follow(now, session.conn, session.reader):
             session.at = None  # the next read makes a new copy
 

@@ -95,6 +95,7 @@ class SlotStatus:
         failover: whether standbys may synchronize the slot; None before PostgreSQL 17.
         active: a client is using it.
         is_sealed: `bridge cursors seal` has dropped it.
+        has_synchronous: the server names synchronous standbys.
     """
 
     flushed: int
@@ -112,6 +113,7 @@ class SlotStatus:
     failover: bool | None
     active: bool | None
     is_sealed: bool = False
+    has_synchronous: bool = False
 
 
 class WalDatabase:
