@@ -5,6 +5,7 @@ import json
 import pytest
 
 from bridge.core.model.runs import MAX_RUNS
+from tests.hostile.consumer import TopicReader
 from tests.integration.outbox_stage import OutboxStage
 
 _TENANTS = {"persistence_id": ["$schema", "aggregateid"], "tags_column": "aggregatetype"}
@@ -26,11 +27,12 @@ def _replay(stage):
     stage.drain()
 
 
-def test_a_replay_maps_deleted_rows_by_the_corrected_columns(stage):
+def test_a_copy_has_only_the_named_columns_and_is_mapped_again(stage):
     """Two rows come from the backfill, and more than one record of the state holds from the WAL."""
     stage.sql(
         "CREATE TABLE outbox (id serial, aggregatetype text, aggregateid text, type text,"
-        " payload jsonb, body jsonb, urgent boolean DEFAULT true, extra bytea DEFAULT 'x')"
+        " payload jsonb, body jsonb, urgent boolean DEFAULT true, extra bytea DEFAULT 'x',"
+        " iban text DEFAULT 'DE02100')"
     )
     insert = """INSERT INTO outbox (aggregatetype, aggregateid, payload, body)
         SELECT 'order', CASE WHEN n % 2 = 0 THEN 'busy' ELSE 'other' END,
@@ -38,14 +40,19 @@ def test_a_replay_maps_deleted_rows_by_the_corrected_columns(stage):
         FROM generate_series(CAST(:first AS int), CAST(:last AS int)) AS n"""
     last = 2 * MAX_RUNS + 500
     stage.sql(insert, first=0, last=2)
-    stage.configure()
+    stage.configure(columns={"event_id": "id", "headers": ["body", "urgent", "extra"]})
     stage.bridge.call("init")
     stage.sql(insert, first=3, last=last)
     stage.drain()
     busy, others = list(range(0, last + 1, 2)), [-n for n in range(1, last, 2)]
     assert stage.values() == {"other": others}
     assert _parked(stage)["busy"]["events"] == len(busy)
+    letters = TopicReader(stage.servers, f"{stage.app}--orders--dlq").read()
+    assert {b"DE02100" in one.value for one in letters} == {False}
     stage.sql("DELETE FROM outbox")
+    stage.configure(columns={"payload": "iban", "event_id": "id"})
+    _replay(stage)
+    assert "its copy lacks iban" in _parked(stage)["busy"]["reason"]
     stage.configure(columns={"payload": "body", "event_id": "id", "headers": ["urgent", "extra"]})
     _replay(stage)
     assert stage.values() == {"other": others, "busy": busy}

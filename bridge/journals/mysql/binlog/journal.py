@@ -43,7 +43,7 @@ from bridge.journals.mysql.binlog.setup.start import (
 from bridge.journals.mysql.binlog.stream.parked_rows import BinlogOriginals, logged_originals
 from bridge.journals.mysql.binlog.stream.reader import LogReader, open_log
 from bridge.journals.mysql.db.backfill import MysqlBackfill
-from bridge.journals.mysql.db.durability import make_durable
+from bridge.journals.mysql.db.durability import SemiSyncBarrier, make_durable
 from bridge.journals.mysql.db.gtid_proof import keeps_commit_order
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
@@ -101,6 +101,8 @@ class BinlogJournal:
         self._silence = silence_of(target.relay, options)
         self._query_silence = silence_of(target.relay, options, "responses")
         self._originals = BinlogOriginals(target.url, table, options.limits)
+        waits = options.writes_checkpoint and target.standbys == "synchronous"
+        self._replica = SemiSyncBarrier(target.relay, is_wanted=waits)
         self._open: _Open | None = None
         self._follows_log = False
         self._next_check_s = 0.0
@@ -279,12 +281,14 @@ class BinlogJournal:
             self._silence.caught_up()
             self._query_silence.caught_up()
         self._watch_settings(live.session)
+        if rows:
+            self._replica.wait(live.session)
         log, wait = str(until if end.rows else end.taken), live.log.await_row
         page = LivePage(
             rows, position, end, reached, log=log, wait=wait if live.log.can_wait else None
         )
         if self._table.is_outbox_from_log:
-            logged = partial(logged_originals, live.log.last_rows)
+            logged = partial(logged_originals, self._table.layout, live.log.last_rows)
             page = replace(
                 counted(page), originals=partial(self._originals.with_references, logged)
             )

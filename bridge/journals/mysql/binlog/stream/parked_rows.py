@@ -1,8 +1,8 @@
-"""Keep whole rows for the copies of parked events, and make events of them again.
+"""Keep the named columns for the copies of parked events, and make events of them again.
 
 A copy goes through the same evaluator as a row of the log, so a replay obeys the present `columns`.
-Columns whose type or character set cannot be decoded are left out; no layout can read them. Each
-query has its own session: the reader may be prefetching.
+Of the other columns it has only the names. Each query has its own session: the reader may be
+prefetching.
 
 A row that is too large to copy gets a reference, and is fetched again. The reference has the row's
 digest, so a replay never takes a row that has replaced it.
@@ -43,6 +43,7 @@ from bridge.journals.shared.log.parked_rows import (
 )
 from bridge.journals.shared.rows.page_builder import Content, take_page
 from bridge.journals.shared.rows.raw import RawFields
+from bridge.layouts import Layout
 
 __all__ = ["BinlogOriginals", "logged_originals"]
 
@@ -59,12 +60,12 @@ _Originals = Callable[[Sequence[JournalRow]], Mapping[int, Original]]
 
 
 def logged_originals(
-    found: Sequence[CommittedRow], events: Sequence[JournalRow]
+    layout: Layout, found: Sequence[CommittedRow], events: Sequence[JournalRow]
 ) -> Mapping[int, Original]:
     """Return the originals of some numbered events of a page, whose rows are `found`."""
     images: dict[object, RowImage | None] = {row.place: row.logged.image for row in found}
     return {
-        event.sequence_nr: _encoded(list(_decoded_image(image)))
+        event.sequence_nr: _encoded(list(_decoded_image(image)), layout)
         for event in events
         if (image := images[event.place[:2]]) is not None
     }
@@ -100,7 +101,8 @@ class BinlogOriginals:
             for block in session.blocks(statement, _BLOCK_ROWS):
                 for number, *values in block:
                     if (room := room - _size(values)) >= 0:
-                        originals[number] = _encoded(list(zip(described, values, strict=True)))
+                        pairs = list(zip(described, values, strict=True))
+                        originals[number] = _encoded(pairs, self._table.layout)
         return originals
 
     def with_references(
@@ -131,9 +133,13 @@ class BinlogOriginals:
         with self._connect("mapping") as session:
             evaluator = RowEvaluator(session, self._table, self._limits)
             now = columns(session, self._table.table)
-            for row in rows:
-                if row and all(column.name in now for column, _ in row):  # none was renamed
-                    row[:0] = [(absent_column(name), None) for name in self._table.layout.addable]
+            for copy, row in zip(copies, rows, strict=True):
+                omitted = (original_of(copy) or {}).get("omitted", ())
+                had = {*omitted, *(column.name for column, _ in row)}
+                if row and had <= now.keys():  # none was renamed
+                    known = {name.lower() for name in had}
+                    added = (n for n in self._table.layout.addable if n.lower() not in known)
+                    row[:0] = [(absent_column(name), None) for name in added]
             pairs = zip(copies, rows, strict=True)
             return [self._event(evaluator, copy, row) if row else copy for copy, row in pairs]
 
@@ -141,7 +147,7 @@ class BinlogOriginals:
         by_name = {pair[0].name.lower(): pair for pair in row}
         names = dict.fromkeys(name.lower() for name in self._table.layout.names)
         if lacking := [name for name in names if name not in by_name]:
-            return unfit(copy, f"when its row was written, it had no column {lacking[0]}")
+            return unfit(copy, f"its copy has no column {lacking[0]}")
         read, values = zip(*map(by_name.__getitem__, names), strict=True)
         logged = RowValues(values, read, _size(values))
         committed = CommittedRow(logged, copy.timestamp_ms, ("", 0))
@@ -252,9 +258,12 @@ def _size(values: Sequence[Any]) -> int:
     return sum(len(value) for value in values if isinstance(value, bytes))
 
 
-def _encoded(row: Sequence[_Pair]) -> Original:
+def _encoded(whole: Sequence[_Pair], layout: Layout) -> Original:
+    named = {name.lower() for name in layout.names}
+    row = [(column, value) for column, value in whole if column.name.lower() in named]
     return {
         "format": _FORMAT,
+        "omitted": [column.name for column, _ in whole if column.name.lower() not in named],
         "columns": [
             [column.name, column.kind.name, column.charset, column.padded_to] for column, _ in row
         ],

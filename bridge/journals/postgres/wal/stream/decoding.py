@@ -4,7 +4,7 @@ A row has the columns and types that its relation had when it was written. A mig
 changed them since.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -60,6 +60,7 @@ class WalRow:
         committed_ms: the time of its commit.
         relation: describes its table; None for a logical decoding message.
         message: the whole row, if the decoder keeps that; see `Decoder.whole`.
+        omitted: the indexes of its columns that no setting names.
         abridged: instead, for a row with `left_out`: all values, with placeholders for large ones.
         stored: looks those up in the table.
         is_stored: the table was found to have them, so `abridged` may serve as the whole row.
@@ -73,17 +74,23 @@ class WalRow:
     committed_ms: int = 0
     relation: RelationMessage | None = None
     message: bytes | None = None
+    omitted: Collection[int] = ()
     abridged: Sequence[bytes | None] = ()
     stored: TableLookup | None = None
     is_stored: bool = False
 
 
 class WholeRow(NamedTuple):
-    """All columns of a row as the server prints them, or the content of a message."""
+    """All columns of a row as the server prints them, or the content of a message.
+
+    Attributes:
+        omitted: the indexes of the columns that are not read, and whose values were dropped.
+    """
 
     relation: RelationMessage | None
     values: Sequence[bytes | None]
     committed_ms: int
+    omitted: Collection[int] = ()
 
 
 class _Plan(NamedTuple):
@@ -93,12 +100,14 @@ class _Plan(NamedTuple):
         slots: for each logged column, its index among those that are read; None if it is not.
         binary: indexes of the columns that are printed in hexadecimal.
         names: the schema and the table, as the last two values of a journal of many tables.
+        omitted: indexes of the logged columns that the copy of a parked row must not hold.
     """
 
     slots: Sequence[int | None]
     types: Types
     binary: Sequence[int]
     names: Sequence[bytes] = ()
+    omitted: frozenset[int] = frozenset()
 
 
 _FOREIGN = _Plan((), (), ())
@@ -193,7 +202,9 @@ class Decoder:
             size = sum(map(len, filter(None, values)))
         if self._keeps_rows and not (keys_only or left_out) and len(message) <= self._kept_bytes:
             whole = message if type(message) is bytes else bytes(message)
-            return WalRow(sort_key, plan.types, values, left_out, len(whole), 0, relation, whole)
+            return WalRow(
+                sort_key, plan.types, values, left_out, len(whole), 0, relation, whole, plan.omitted
+            )
         for slot in plan.binary:
             size -= len(values[slot] or b"") // 2
         found = WalRow(sort_key, plan.types, values, left_out, size, 0, relation)
@@ -213,19 +224,24 @@ class Decoder:
             else bytes(view)
             for view in values_of(row, range(width), width)[0]
         ]
+        found.omitted = plan.omitted
         found.size += sum(map(len, filter(None, found.abridged)))
         values = self._picked(plan, found.abridged)
         found.stored = TableLookup(self._database, relation, plan.types, values)
 
     def whole(self, row: WalRow) -> WholeRow | None:
-        """Return all columns of a decoded row; None if they were not kept."""
+        """Return a decoded row for its copy, with the named values; None if it was not kept."""
         if row.relation is None:
             return None if row.left_out else WholeRow(None, row.values, row.committed_ms)
-        if row.message is None:
-            return WholeRow(row.relation, row.abridged, row.committed_ms) if row.is_stored else None
-        width = len(row.relation.columns)
-        values, _ = values_of(Insert(row.relation.oid, row.message), range(width), width)
-        return WholeRow(row.relation, values, row.committed_ms)
+        if row.message is not None:
+            width = len(row.relation.columns)
+            values, _ = values_of(Insert(row.relation.oid, row.message), range(width), width)
+        elif row.is_stored:
+            values = list(row.abridged)
+        else:
+            return None
+        named = [None if at in row.omitted else value for at, value in enumerate(values)]
+        return WholeRow(row.relation, named, row.committed_ms, row.omitted)
 
     def pick(self, sort_key: tuple[int, int], row: WholeRow) -> WalRow:
         """Return the columns that are read, from a row that belonged to the journal."""
@@ -237,6 +253,9 @@ class Decoder:
         plan = self._plans.get(relation.oid) or self._plan(relation)
         values, types = self._picked(plan, row.values), plan.types
         left_out: dict[str, int] = {}
+        for at in row.omitted:
+            if (slot := plan.slots[at]) is not None:
+                types = f"its copy lacks {self._columns[slot]}, which no setting named at the time"
         if not isinstance(types, str):
             stored = TableLookup(self._database, relation, types, values)
             types = self._fetch_withheld(stored, plan, values, left_out) or types
@@ -331,7 +350,11 @@ class Decoder:
             types.append(absent if index is None else logged_types[index])
         binary = [slot for slot, name in enumerate(types) if name == "bytea"]
         names = (relation.schema, relation.name) if self._table.is_pattern else ()
-        plan = _Plan(slots, problem or self._payload_problem(types) or tuple(types), binary, names)
+        # If a column is missing, any other may be that column under another name, and the row may
+        # be gone by the time that the table is fixed.
+        omitted = frozenset(() if problem else (i for i, slot in enumerate(slots) if slot is None))
+        found = problem or self._payload_problem(types) or tuple(types)
+        plan = _Plan(slots, found, binary, names, omitted)
         self._plans[relation.oid] = plan
         return plan
 

@@ -1,4 +1,4 @@
-"""Keep whole rows for the copies of parked events, and make events of them again.
+"""Keep the named columns for the copies of parked events, and make events of them again.
 
 A copy goes through the same decoder as a row of the WAL, so a replay obeys the present `columns`
 and follows a renamed column. Each query has its own connection: the reader may be prefetching.
@@ -15,7 +15,7 @@ from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table_expressions import event_columns
-from bridge.journals.postgres.wal.slot import WalDatabase
+from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow, WholeRow
 from bridge.journals.postgres.wal.stream.pgoutput import RelationMessage
@@ -89,12 +89,15 @@ class WalOriginals:
         columns = tuple((logged, type_oid) for _, _, logged, type_oid in found)
         relation = RelationMessage(found[0][0], columns, schema.encode(), name.encode())
         quoted = [sql.Identifier(column) for _, column, _, _ in found]
+        named = read_columns(self._table)
+        omitted = {at for at, (_, column, _, _) in enumerate(found) if column not in named}
         mapped = event_columns(self._table, "raw")
         statement = database.fill(
             _FILE,
             "listed_rows",
             printed=sql.SQL(", ").join(
-                sql.SQL(compose(_FILE, "printed", column=c)) for c in quoted
+                sql.SQL("NULL" if at in omitted else compose(_FILE, "printed", column=column))
+                for at, column in enumerate(quoted)
             ),
             columns=sql.SQL(", ").join(quoted),
             schema=sql.Literal(schema),
@@ -107,7 +110,7 @@ class WalOriginals:
         )
         times = {event.sequence_nr: event.timestamp_ms for event in events}
         for number, values in database.conn.execute(statement.encode(), binary=True):
-            yield number, WholeRow(relation, values, times[number])
+            yield number, WholeRow(relation, values, times[number], omitted)
 
     def _has_id_of(self, event_id: sql.SQL, events: Sequence[JournalRow]) -> sql.Composable:
         """Return a cheap condition that holds for the events' rows."""
@@ -142,6 +145,7 @@ def _encoded(row: WholeRow) -> Original:
         "schema": as_string(relation.schema),
         "table": as_string(relation.name),
         "columns": [[as_string(name), type_oid] for name, type_oid in relation.columns],
+        "omitted": sorted(row.omitted),
     }
 
 
@@ -154,4 +158,4 @@ def _decoded(original: Original | None) -> WholeRow | None:
         names = as_bytes(original["schema"]), as_bytes(original["table"])
         relation = RelationMessage(original["oid"], columns, *names)
     values = [None if value is None else as_bytes(value) for value in original["values"]]
-    return WholeRow(relation, values, original["committed_ms"])
+    return WholeRow(relation, values, original["committed_ms"], original.get("omitted", ()))

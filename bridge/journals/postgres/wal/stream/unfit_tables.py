@@ -50,7 +50,8 @@ def _unfit(decoder: Decoder, row: WalRow, problem: str) -> JournalRow:
         raise ValueError("a journal of many tables has no messages")
     if whole is not None:
         pairs = zip(relation.columns, whole.values, strict=True)
-        payload = json.dumps({_shown(name): _shown(value) for (name, _), value in pairs}).encode()
+        named = (pair for at, pair in enumerate(pairs) if at not in whole.omitted)
+        payload = json.dumps({_shown(name): _shown(value) for (name, _), value in named}).encode()
     pid = f"{STAND_IN_PREFIX}{table_name(relation)}"
     event = JournalRow(pid, 0, payload, (), row.committed_ms, None, None, (), row.sort_key)
     if whole is None:
