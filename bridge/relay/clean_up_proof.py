@@ -17,12 +17,13 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.numbering import last_number
 from bridge.core.relay.effects import Attached
+from bridge.errors import OperatorError
 from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.outbox_table import FILTERS_KEY, OutboxTable
 from bridge.journals.registry import open_outbox_table, renumbering_of
 from bridge.kafka.client.brokers import Brokers
-from bridge.relay.process.outbox_purger import published_by_all
+from bridge.relay.process.outbox_purger import JournalProgress, published_by_all
 
 __all__ = ["FilterRecorder", "ProofReader", "add_verified", "can_be_cleaned", "revoke_proofs"]
 
@@ -130,10 +131,9 @@ class ProofReader:
         Raises:
             BridgeError: a server cannot be read, or the database is not that of the cursors.
         """
-        progress = published_by_all(self._config, self._name, self._brokers)
+        progress = self._progress(table)
         if progress is None or not self._has_all_topics(cursor := progress.cursor):
             return None
-        table.require_identity(cursor.identity)  # else positions and numbers say nothing
         # Read after the cursors, so that they have every filter that was used before them.
         first, *others = (_history(table, shard) for shard in range(cursor.shards))
         if first is None:
@@ -159,8 +159,24 @@ class ProofReader:
             bool(self._config.topics_of(self._name).compacted),
         )
 
+    def _progress(self, table: OutboxTable) -> JournalProgress | None:
+        """Return the shards' progress, if it is that of this database."""
+        progress = published_by_all(self._config, self._name, self._brokers)
+        if progress is None:
+            return None
+        try:
+            table.require_identity(progress.cursor.identity)  # else its numbers say nothing
+        except OperatorError:
+            # The database keeps only a shard's latest witnesses, so it also rejects a cursor that
+            # has been replaced since it was read. The next round reads the new one.
+            later = published_by_all(self._config, self._name, self._brokers)
+            if later is None or later.cursor.identity != progress.cursor.identity:
+                return None
+            raise
+        return progress
+
     def _has_all_topics(self, cursor: Cursor) -> bool:
         """Return False if a topic was deleted, which the relay itself reports."""
-        found = self._brokers.topics.facts(topic.name for topic in cursor.topics)
-        now = {(name, facts.topic_id) for name, facts in found.items()}
+        found = self._brokers.topics.identities(topic.name for topic in cursor.topics)
+        now = {(name, topic.topic_id) for name, topic in found.items()}
         return all((topic.name, topic.topic_id) in now for topic in cursor.topics)
