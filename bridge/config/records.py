@@ -24,6 +24,7 @@ class Records(Section):
         assume_utc: take a time without a zone as UTC where its Avro type needs one.
         debezium: the settings of format ``debezium``.
         timestamp: whether a record's timestamp is the event time or the time of publishing.
+            ``auto`` takes the latter in a topic that deletes or rejects records for their time.
         value: member → its source; the value is then that JSON object instead of the payload.
         headers: header → its source.
     """
@@ -34,7 +35,7 @@ class Records(Section):
     subjects: dict[str, str] = Field(default={})
     truncate_times: bool = False
     assume_utc: bool = False
-    timestamp: Literal["event", "publish"] = "event"
+    timestamp: Literal["auto", "event", "publish"] = "auto"
     debezium: Debezium = Debezium()
     value: Parts = Field(default={})
     headers: Parts = Field(default={})
@@ -54,6 +55,11 @@ class Records(Section):
     def _names_are_valid(self) -> "Records":
         refuse(name_violations(self.value, self.headers))
         return self
+
+    @property
+    def event_times(self) -> bool | Literal["auto"]:
+        """Whether records get the event time as their timestamp, or that their topic decides."""
+        return "auto" if self.timestamp == "auto" else self.timestamp == "event"
 
     @property
     def is_shaped(self) -> bool:

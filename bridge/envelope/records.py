@@ -5,9 +5,10 @@ from dataclasses import dataclass
 from functools import partial
 from math import lcm
 from operator import attrgetter, mul
+from typing import Literal
 
 from bridge.core.model.limits import EventLimits
-from bridge.core.model.rows import JournalRow, RowKey, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, Targets
 from bridge.envelope.digest import digest_header
 from bridge.envelope.formats.base import UnencodableError
@@ -49,7 +50,10 @@ SEND_TIME = 0
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
 _TAGS = attrgetter("tags")
-_NO_TOPIC = "it has no topic, because `columns.tags_column` is NULL or empty in its row"
+_NO_TOPIC = (
+    "it has no topic, because `columns.tags_column` is NULL or empty in its row. `topics.all` "
+    'gives such rows a topic, and `topics.exclude: [""]` drops them'
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +132,7 @@ _Tags = tuple[str, ...]
 
 _Target = tuple[TopicFacts, str, tuple[tuple[tuple[str, int]], ...], int, bool]
 """A topic prepared for many rows: its settings and name, `((topic, partition),)` for each
-partition, the maximum record size, and whether it limits timestamps.
+partition, the maximum record size, and whether its records get the event time.
 
 A plain tuple, which Python unpacks twice as fast as a named one.
 """
@@ -142,13 +146,15 @@ class _BlockTarget(dict[int, Targets]):
 
     Attributes:
         max_bytes, first_ms, last_ms: the sizes and the timestamps that need no further check.
+        event_times: the topics' answers to whether their records get the event time.
     """
 
-    def __init__(self, topics: Sequence[_Target], max_bytes: int, now_ms: int | None) -> None:
+    def __init__(self, topics: Sequence[_Target], max_bytes: int, now_ms: int) -> None:
         self._choices = [singles for _, _, singles, _, _ in topics]
         self.period = lcm(*map(len, self._choices))
         self.max_bytes = min([max_bytes, *(limit for _, _, _, limit, _ in topics)])
-        times = [] if now_ms is None else [topic[0].accepted_times(now_ms) for topic in topics]
+        self.event_times = {event_times for *_, event_times in topics}
+        times = [facts.accepted_times(now_ms) for facts, *_, event_times in topics if event_times]
         self.first_ms = max([1, *(first_ms for first_ms, _ in times)])
         self.last_ms = min([_INT64_MAX, *(last_ms for _, last_ms in times)])
 
@@ -169,10 +175,10 @@ class RowEncoder:
         limits: an event that exceeds them cannot be sent.
         stored_in: where a release reads an event again; appended to the reason for parking it.
         event_times: give records the event time as their timestamp, not the time of publishing.
+            ``auto`` does so in each topic that does not limit timestamps.
         formatter: rewrites the raw records; None publishes them as they are.
         block_rows: the size of a block. One unusual row makes so many take the slow path.
         needs_topic: a row without tags cannot be sent, unless `names` excludes the empty tag.
-        expects_topic: such a row is skipped, but `skipped_without_topic` names it.
     """
 
     def __init__(
@@ -183,16 +189,14 @@ class RowEncoder:
         late: bool = False,
         limits: EventLimits = _LIMITS,
         stored_in: str | None = None,
-        event_times: bool = True,
+        event_times: bool | Literal["auto"] = True,
         formatter: Formatter | None = None,
         block_rows: int = 250,
         needs_topic: bool = False,
-        expects_topic: bool = False,
     ) -> None:
         # A missing tag is no fault if the configuration gives such rows a topic, or excludes them.
         is_missing_tag_a_fault = not names.routes(()) and names.of_tag("") is not None
         self._needs_topic = needs_topic and is_missing_tag_a_fault
-        self._reports_no_topic = expects_topic and is_missing_tag_a_fault and not needs_topic
         self._block_rows = block_rows
         self._formatter = formatter
         self._event_times = event_times
@@ -202,13 +206,6 @@ class RowEncoder:
         self._names = names
         self._headers = HeaderFactory(source, names.key_hash)
         self._reserved = APPENDED_HEADER_BYTES if late else 0
-
-    def skipped_without_topic(self, rows: Sequence[JournalRow]) -> list[RowKey]:
-        """Return the keys of the rows that should have had a topic, and are not parked for it."""
-        if not self._reports_no_topic or all(map(_TAGS, rows)):
-            return []
-        readable = (row for row in rows if not isinstance(row, UnreadableRow) or row.tags_known)
-        return [RowKey(row.persistence_id, row.sequence_nr) for row in readable if not row.tags]
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:
         """Return all topics of the rows, ignoring rows that are known to be unsendable."""
@@ -266,7 +263,7 @@ class RowEncoder:
     def _block_target(self, targets: _Targets, now_ms: int) -> _BlockTarget | None:
         if isinstance(targets, str):
             return None
-        return _BlockTarget(targets, self._max_payload_bytes, now_ms if self._event_times else None)
+        return _BlockTarget(targets, self._max_payload_bytes, now_ms)
 
     def _encode_block(
         self, rows: Sequence[JournalRow], targets: Mapping[_Tags, _BlockTarget | None]
@@ -298,11 +295,15 @@ class RowEncoder:
         for target in used.values():
             if largest > target.max_bytes or first_ms < target.first_ms or last_ms > target.last_ms:
                 return None
+            if len(target.event_times) > 1:  # a block has one timestamp for a row's records
+                return None
         partitions = [
             target[key_hash % target.period]
             for target, key_hash in zip(map(used.__getitem__, tags), hashes, strict=True)
         ]
-        sent_ms = times if self._event_times else [SEND_TIME] * len(rows)
+        sent_ms: Sequence[int] = times
+        if untimed := {tags for tags, target in used.items() if False in target.event_times}:
+            sent_ms = [SEND_TIME if t in untimed else ms for t, ms in zip(tags, times, strict=True)]
         records = LazyRecords(self._headers, rows, keys, kinds, partitions, sent_ms, metadata)
         if formatter:
             if (formatted := formatter.format_block(records)) is None:
@@ -366,7 +367,9 @@ class RowEncoder:
                 return facts
             singles = tuple(((name, p),) for p in range(facts.partitions))
             limit = facts.max_message_bytes - self._reserved
-            targets.append((facts, name, singles, limit, self._event_times and facts.limits_time))
+            is_auto = self._event_times == "auto"
+            event_times = not facts.limits_time if is_auto else bool(self._event_times)
+            targets.append((facts, name, singles, limit, event_times))
         return tuple(targets)
 
     def _has_compacted_topic(self, row: JournalRow) -> bool:
@@ -394,16 +397,17 @@ class RowEncoder:
         size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
             return self._unsendable(row, size, targets)
-        timestamp_ms = _valid_timestamp(timestamp_ms) if self._event_times else SEND_TIME
+        timestamp_ms = _valid_timestamp(timestamp_ms)
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()
         total = 0
         # JSON's null deletes the key in a compacted topic. Unlike NULL it is a valid value, so the
         # consumers of the row's other topics still get it.
         deletes_if_compacted = is_json_null(payload, row.content_type)
-        for facts, topic, singles, limit, limits_time in targets:
+        for facts, topic, singles, limit, event_times in targets:
             partition = key_hash % len(singles)
-            record = new_record((topic, partition, key, payload, timestamp_ms, headers))
+            sent_ms = timestamp_ms if event_times else SEND_TIME
+            record = new_record((topic, partition, key, payload, sent_ms, headers))
             deletes = (
                 self._names.is_compacted(topic) if deletes_if_compacted else deletes_everywhere
             )
@@ -420,7 +424,11 @@ class RowEncoder:
             if size > limit and (exact := exact_size(record)) > limit:
                 why = f"topic {facts.name} takes max.message.bytes={facts.max_message_bytes}"
                 return self._unsendable(row, exact, why)
-            if limits_time and (refusal := facts.refusal(timestamp_ms, now_ms)):
+            if (
+                event_times
+                and facts.limits_time
+                and (refusal := facts.refusal(timestamp_ms, now_ms))
+            ):
                 return self._unsendable(row, size, f"topic {facts.name}: {refusal}")
             records += (record,)
             partitions += singles[partition]

@@ -44,7 +44,6 @@ MESSAGES: Final[Mapping[str, str]] = {
     "kafka_insecure": "The connection to Kafka is not fully protected.",
     "topic_setting_dropped": "The cluster refuses a topic setting; its own default applies.",
     "topic_unsafe": "A setting of a topic can lose acknowledged records.",
-    "topic_replicas_unexpected": "A new topic's `min.insync.replicas` does not fit its replicas.",
     # Shards
     "attached": "Connected to the journal; reading continues after this position.",
     "database_switched_over": "The shard continues on a new primary that has lost nothing.",
@@ -78,7 +77,6 @@ MESSAGES: Final[Mapping[str, str]] = {
         "Rows were deleted or changed before the backfill read them, so it cannot publish them."
     ),
     "events_possibly_missed": "A change was not logged as inserted rows; it publishes no event.",
-    "rows_without_topic": "Rows of the outbox table name no topic; they are not published.",
     "keys_repeated": (
         "Rows with the key of an earlier event were dropped; any new event among them is lost."
     ),

@@ -140,7 +140,7 @@ class JournalContext:
             source,
             late=late,
             limits=self.config.relay.page_limits.event,
-            event_times=event_times and self.config.records_of(self.name).timestamp == "event",
+            event_times=event_times and self.config.records_of(self.name).event_times,
             formatter=formatter_of(self.config, self.name, source, schema_ids),
         )
 

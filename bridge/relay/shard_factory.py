@@ -307,10 +307,9 @@ class KafkaShardFactory:
             late=True,
             limits=config.relay.page_limits.event,
             stored_in=_stored_in(config.journals[journal]),
-            event_times=config.records_of(journal).timestamp == "event",
+            event_times=config.records_of(journal).event_times,
             formatter=formatter_of(config, journal, source, schema_ids),
-            needs_topic=_parks_without_topic(config.journals[journal]),
-            expects_topic=_is_outbox_table(config.journals[journal]),
+            needs_topic=_is_outbox_table(config.journals[journal]),
         )
         heads = None if self._heads is None else self._heads.identity
         takes_over = config.journals[journal].replaces_poller and self._step is None
@@ -469,14 +468,11 @@ def _has_aggregate_types(journal: Journal) -> bool:
     return journal.layout == "debezium-outbox" and not journal.effective_layout.is_event_store
 
 
-def _parks_without_topic(journal: Journal) -> bool:
-    """Other outbox tables may have such rows on purpose, and parking would hold up their keys."""
-    return journal.replaces_poller or journal.delete_after_ms is not None
-
-
 def _is_outbox_table(journal: Journal) -> bool:
     """Return whether each row is meant to be sent; an event store also has untagged events."""
-    return journal.layout == "debezium-outbox" or journal.effective_layout.sequence_nr is None
+    is_emptied = journal.replaces_poller or journal.delete_after_ms is not None
+    is_unnumbered = journal.effective_layout.sequence_nr is None
+    return journal.layout == "debezium-outbox" or is_unnumbered or is_emptied
 
 
 def _stored_in(journal: Journal) -> str | None:

@@ -3,7 +3,7 @@
 import collections
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import chain, islice
+from itertools import chain
 from operator import attrgetter, itemgetter
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
@@ -11,7 +11,6 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 from bridge.clock import wall_clock_ms
 from bridge.core.clean_up import CleanUpReport
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import GapsPosition, Position, WatermarkPosition
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import Encoded, EncodedBlock
@@ -24,21 +23,17 @@ from bridge.service.metrics import LATENCY_BUCKETS, TRANSACTION_BUCKETS
 
 __all__ = ["LastCommit", "RelayActivity"]
 
-_SHOWN_PARKED = 10
-
 
 @dataclass(frozen=True, slots=True)
 class LastCommit:
     """A shard as of the latest commit of this process.
 
     Attributes:
-        parked: the first few of its parked entities.
         late_records: published by this process so far.
     """
 
     cursor: Cursor
     parked_entities: int
-    parked: tuple[ParkedEntity, ...]
     late_records: int
 
 
@@ -74,7 +69,6 @@ class RelayActivity(ShardObserver):
         self._duplicates = counter("duplicates_dropped", "Rows dropped as duplicates.")
         self._fenced = counter("fenced", "Times that the producer was fenced.")
         self._dead_letters = counter("dead_letters", "Events parked.")
-        self._without_topic = counter("rows_without_topic", "Outbox rows skipped without a topic.")
         self._missing = counter("backfill_rows_missing", "Rows gone before the backfill read them.")
         self._switchovers = counter("database_switchovers", "Proven switch-overs passed.")
         self._deleted = counter("clean_up_deleted_rows", "Rows that the clean-up has deleted.")
@@ -92,7 +86,6 @@ class RelayActivity(ShardObserver):
                 metric.labels(journal, shard)
             self._switchovers.labels(journal, shard)
             self._missing.labels(journal, shard)
-            self._without_topic.labels(journal, shard)
             for outcome in ("committed", "failed"):
                 self._transactions.labels(journal, shard, outcome)
             for outcome in ("filled", "expired"):
@@ -124,7 +117,6 @@ class RelayActivity(ShardObserver):
         self.commits[shard] = LastCommit(
             commit.after,
             len(commit.parked),
-            tuple(islice(commit.parked.values(), _SHOWN_PARKED)),
             late + (before.late_records if before else 0),
         )
 
@@ -134,9 +126,6 @@ class RelayActivity(ShardObserver):
             self._transactions.labels(self._journal, shard, "failed").inc()
         if failure.verdict is Verdict.FENCED:
             self._fenced.labels(self._journal, shard).inc()
-
-    def rows_without_topic(self, shard: int, count: int) -> None:
-        self._without_topic.labels(self._journal, shard).inc(count)
 
     def rows_missing(self, shard: int, count: int) -> None:
         self._missing.labels(self._journal, shard).inc(count)

@@ -30,7 +30,7 @@ def test_numbers_and_booleans_are_spelled_as_kafka_reads_them(tmp_path):
         ("topics: {config: {retention: {ms: 3}}}", "topics.config.retention .*got a mapping"),
         ("topics: {config: {retention.ms: }}", "got nothing"),
         ("topics: {create: 'no'}", "expected true or false"),
-        ("records: {timestamp: published}", "expected 'event' or 'publish'"),
+        ("records: {timestamp: published}", "expected 'auto', 'event' or 'publish'"),
     ],
 )
 def test_mistakes_are_named(tmp_path, section, message):
@@ -41,7 +41,7 @@ def test_mistakes_are_named(tmp_path, section, message):
 @pytest.mark.parametrize(
     ("own", "top", "expected"),
     [
-        ("", "", "event"),
+        ("", "", "auto"),
         ("{}", "publish", "publish"),
         ("{timestamp: event}", "publish", "event"),
         ("{timestamp: publish}", "event", "publish"),

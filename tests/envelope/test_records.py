@@ -9,7 +9,14 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedBlock, EncodedRow, single_rows
 from bridge.envelope.headers import APPENDED_HEADER_BYTES
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts, exact_size, mark_late
+from bridge.envelope.records import (
+    SEND_TIME,
+    OutboundRecord,
+    RowEncoder,
+    TopicFacts,
+    exact_size,
+    mark_late,
+)
 from bridge.envelope.topic_names import TopicNames
 from tests.envelope.rows import FOREVER, facts, row
 
@@ -255,7 +262,7 @@ _TOPICS = {"shop.a": facts("shop.a"), "shop.b": facts("shop.b", partitions=5)}
         after_ms=_AROUND_A_DAY,
         append_time=st.booleans(),
     ),
-    event_times=st.booleans(),
+    event_times=st.sampled_from([True, False, "auto"]),
 )
 def test_blocks_hold_what_single_rows_would(events, topic, event_times):
     rows = [one._replace(tags=(tag,), timestamp_ms=_NOW_MS - age) for one, tag, age in events]
@@ -263,6 +270,18 @@ def test_blocks_hold_what_single_rows_would(events, topic, event_times):
     topics = {**_TOPICS, "shop.a": topic}
     expected = encoder.encode(rows, topics, _NOW_MS)
     assert single_rows(encoder.encode_page(rows, topics, _NOW_MS)) == expected
+
+
+@pytest.mark.parametrize("age_ms", [10 * _DAY_MS, 0, -10 * _DAY_MS])
+@pytest.mark.parametrize("limit", ["retention_ms", "before_ms", "after_ms"])
+def test_by_default_a_topic_that_limits_time_gets_the_time_of_publishing(limit, age_ms):
+    time_ms = _NOW_MS - age_ms
+    rows = [row(tags=tags)._replace(timestamp_ms=time_ms) for tags in (("a",), ("b",), ("a", "b"))]
+    encoder = RowEncoder(_NAMES, "/shop/orders", event_times="auto", block_rows=2)
+    topics = {**_TOPICS, "shop.a": facts("shop.a", **{limit: _DAY_MS})}
+    encoded = single_rows(encoder.encode_page(rows, topics, _NOW_MS))
+    times = [[record.timestamp_ms for record in one.records] for one in encoded]
+    assert times == [[SEND_TIME], [time_ms], [SEND_TIME, time_ms]]
 
 
 def _ordinary(number):

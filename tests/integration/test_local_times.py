@@ -142,7 +142,7 @@ def test_after_the_hint_parked_events_are_published_and_none_is_duplicated(outbo
     limit = {"message.timestamp.after.max.ms": str(_HOUR_MS), "retention.ms": "-1"}
     admin = AdminClient({"bootstrap.servers": outbox.servers})
     admin.create_topics([NewTopic(outbox.topic, 1, 1, config=limit)])[outbox.topic].result()
-    outbox.configure_for(log=log)
+    outbox.configure_for(log=log, more={"records": {"timestamp": "event"}})
     _write(outbox, "before", "2024-07-01 21:00:00")
     outbox.bridge.call("init")
     local = datetime.now(_TOKYO).replace(microsecond=0, tzinfo=None)
@@ -150,10 +150,9 @@ def test_after_the_hint_parked_events_are_published_and_none_is_duplicated(outbo
     outbox.bridge.end_of_run("relay", "--until-caught-up")
     assert [key for key, _ in _times(outbox)] == ["before"]
     [found] = _findings(outbox)
-    assert "`records.timestamp: publish`. Run `bridge init`, restart" in found["hint"]
+    assert "Run `bridge init`, and restart" in found["hint"]
 
-    more = {"records": {"timestamp": "publish"}}
-    outbox.configure_for(log=log, columns={"timezone": "Asia/Tokyo"}, more=more)
+    outbox.configure_for(log=log, columns={"timezone": "Asia/Tokyo"})
     outbox.bridge.call("init")
     _write(outbox, "after", "2024-07-01 21:00:00")
     outbox.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")

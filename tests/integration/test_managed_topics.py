@@ -68,18 +68,18 @@ def test_a_rejected_setting_stops_the_relay_and_parks_nothing(sqlite_stage, wron
     assert stage.published() == [("red", "e/1")]
 
 
-def test_old_events_enter_a_topic_with_retention_only_with_the_publish_time(sqlite_stage):
+def test_only_timestamp_event_parks_an_event_for_its_age(sqlite_stage):
     stage = sqlite_stage
     topics = {"config": {"retention.ms": _WEEK_MS}}
     Administrator(stage.servers).create_topic(f"{stage.app}.red", {"retention.ms": str(_WEEK_MS)})
-    stage.configure(topics=topics)
+    stage.configure(topics=topics, records={"timestamp": "event"})
     stage.add("before", 1)
-    assert "records.timestamp: publish" in stage.bridge.end_of_call("check", "--connect").out
+    assert "remove records.timestamp" in stage.bridge.end_of_call("check", "--connect").out
     stage.drain()
     assert stage.published() == []
     assert "older than retention.ms" in _parked(stage)
 
-    stage.configure(topics=topics, records={"timestamp": "publish"})
+    stage.configure(topics=topics)
     stage.add("after", 1, tags="red,blue")
     checked = stage.bridge.end_of_call("check", "--connect")
     assert (checked.code, "old events will be deleted" in checked.out) == (0, True), checked.out
@@ -137,7 +137,6 @@ def test_without_creation_the_relay_runs_on_the_planned_topics(sqlite_stage, tmp
     assert len(existing()) == 4
 
     Administrator(stage.servers).create_topic(f"{stage.app}.blue", {})
-    stage.configure(topics={"create": False}, records={"timestamp": "publish"})
     stage.bridge.end_of_call("dlq", "replay", "new", "--wait", "0")
     assert stage.drain().code == 0
     assert sorted(stage.published()) == [("blue", "new/1"), ("red", "e/1"), ("red", "e/2")]
@@ -207,28 +206,26 @@ def test_a_limit_on_the_only_copies_is_named(sqlite_stage, monkeypatch):
 
 @pytest.mark.timeout(600)
 def test_new_topics_fit_a_cluster_with_two_replicas_and_unclean_elections(
-    private_kafka, tmp_path, app, monkeypatch
+    private_kafka, tmp_path, app
 ):
-    """These are the defaults of Amazon MSK in two zones."""
+    """These are the defaults of Amazon MSK in two zones. One broker is down at the first start."""
     cluster = private_kafka(3, {"default.replication.factor": "2", _UNCLEAN: "true"})
     stage = SqliteStage(tmp_path, cluster.bootstrap_servers, app)
     config = load_config(stage.bridge.config, {})
 
-    def in_sync_of(name, replicas=-1):
-        topics = KafkaTopics(kafka_settings(config), TopicDefaults(1, replicas))
-        return topics.ensure([f"{app}-{name}"])[f"{app}-{name}"].min_in_sync
-
     stage.configure(topics={"partitions": 3})
     stage.add("e", 1)
-    risks = _unsafe(stage.drain())
-    assert len(risks) == 4
-    assert all("min.insync.replicas=1 with 2 replicas" in risk for risk in risks), risks
-    assert in_sync_of("three", 3) == 2
-    with monkeypatch.context() as patch:  # the controller has another default than the brokers
-        patch.setattr(KafkaTopics, "_expected_replicas", lambda _: 3)
-        wait_until(lambda: in_sync_of("fewer") == 1, 60, "the lowered setting")
-        patch.setattr(KafkaTopics, "_expected_replicas", lambda _: 1)
-        wait_until(lambda: in_sync_of("more", 3) == 2, 60, "the raised setting")
+    admin = kafka_topics(config)
+    cluster.stop(3)
+    wait_until(lambda: admin.broker_count() == 2, 60, "the metadata lacks the broker")
+    admin.ensure([f"{app}.red"])
+    cluster.start(3)
+    Administrator(stage.servers).wait_until_in_sync()
+    assert _unsafe(stage.drain()) == []
+    found = admin.facts(name for name in admin.existing() if name.startswith(app))
+    assert [(one.replicas, one.min_in_sync) for one in found.values()] == [(3, 2)] * 4
+    two = KafkaTopics(kafka_settings(config), TopicDefaults(1, 2)).ensure([f"{app}-two"])
+    assert [(one.replicas, one.min_in_sync) for one in two.values()] == [(2, 1)]
     Administrator(stage.servers).create_topic(f"{app}.single", TAG_TOPIC_CONFIG)
     stage.add("single", 1, tags="single")
     assert any("a single replica on a cluster of 3" in one["what"] for one in _warnings(stage))

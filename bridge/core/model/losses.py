@@ -20,7 +20,7 @@ class LossCause(Enum):
 
     # Reported by a relay
     BACKFILL = ("backfill_rows_missing", "rows that the backfill did not find")
-    NO_TOPIC = ("rows_without_topic", "rows that named no topic")
+    NO_TOPIC = ("rows_without_topic", "rows that named no topic")  # only from before 2.0
     REPEATED_KEY = ("keys_repeated", "dropped rows with the key of an earlier event")
     REPEATED_NUMBER = ("number_used_twice", "dropped events with the number of an earlier one")
     EXPIRED = ("events_given_up", "any events whose sequence numbers have expired")

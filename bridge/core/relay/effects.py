@@ -265,7 +265,6 @@ class PageRead(Generic[R]):
         passed: the number of skipped rows, which this relay does not publish.
         late, stalled, rests, checkpoint, pending, blocked, log, missing, repeated, heads: as in
             `Page`.
-        without_topic: the keys of an outbox table's rows that are skipped for lack of a topic.
         can_wait: the next read can wait for rows, so polls need no pauses.
     """
 
@@ -286,7 +285,6 @@ class PageRead(Generic[R]):
     log: str | None = None
     missing: int = 0
     repeated: Sequence[RowKey] = ()
-    without_topic: Sequence[RowKey] = ()
     can_wait: bool = False
     heads: Mapping[str, PublishedHead] = field(default_factory=dict)
 

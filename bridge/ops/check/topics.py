@@ -94,7 +94,7 @@ def check_tag_topic(
         what = (
             f"topic {facts.name} has retention.ms={facts.retention_ms}: old events will be deleted"
         )
-        findings.append(CheckResult("warning", about, what, _UNLIMITED["retention.ms"]))
+        findings.append(CheckResult("note", about, what, _UNLIMITED["retention.ms"]))
     yield from findings
     if not findings:
         yield CheckResult("ok", about, f"topic {facts.name}, {facts.partitions} partitions")
@@ -139,7 +139,7 @@ def _times(
     for refusal in refusals:
         what = f"topic {facts.name}: it would reject an unpublished event, {refusal}"
         yield CheckResult(
-            "error", about, what, "raise the topic's limit, or set records.timestamp: publish"
+            "error", about, what, "raise the topic's limit, or remove records.timestamp"
         )
     if refusals or facts.append_time:
         return

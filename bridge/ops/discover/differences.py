@@ -31,8 +31,7 @@ _CLOCK_SKEW_MS: Final = 60_000
 _RECENT_MS: Final = 600_000  # less than any two zones differ
 _ZONES_APART_MS: Final = 26 * 3_600_000  # no two zones differ more
 _ZONE_HINT: Final = (
-    "set `columns.timezone` to the application's zone{} and, if events are parked, `records."
-    "timestamp: publish`. Run `bridge init`, restart the relays, and run `bridge dlq replay --all`"
+    "set `columns.timezone` to the application's zone{}. Run `bridge init`, and restart the relays"
 )
 
 

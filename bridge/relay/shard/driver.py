@@ -361,9 +361,6 @@ class RelayDriver:
             self._observer.rows_missing(self._shard, page.missing)
         if keys := [*page.repeated, *self._machine.accumulator.take_repeated()]:
             report_loss(self._log.warning, LossCause.REPEATED_KEY, **_key_fields(keys))
-        if skipped := page.without_topic:
-            report_loss(self._log.warning, LossCause.NO_TOPIC, **_key_fields(skipped))
-            self._observer.rows_without_topic(self._shard, len(skipped))
 
     def _note_loss(self, cause: LossCause) -> None:
         """Queue the note of a loss that any of the shard's threads reports."""

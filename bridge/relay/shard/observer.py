@@ -48,9 +48,6 @@ class ShardObserver:
     def failed(self, shard: int, failure: Failed, *, in_transaction: bool) -> None:
         """Handle a failed effect."""
 
-    def rows_without_topic(self, shard: int, count: int) -> None:
-        """Handle rows of an outbox table that are skipped because they name no topic."""
-
     def rows_missing(self, shard: int, count: int) -> None:
         """Handle rows of the backfill that were gone before the shard read them."""
 

@@ -290,7 +290,6 @@ class ShardReader:
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
             pending=page.pending, blocked=page.blocked, log=page.log, missing=page.missing,
             repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],
-            without_topic=self._output.encoder.skipped_without_topic(found),
             can_wait=self._pages.can_wait, heads=page.heads,
         )  # fmt: skip
 

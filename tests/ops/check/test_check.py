@@ -168,7 +168,7 @@ def test_topics_not_created_by_bridge(shop: Shop) -> None:
     make_topic(shop, f"{shop.app}.small", max_message_bytes="5000", retention_ms="-1")
     make_topic(shop, f"{shop.app}.compact", cleanup_policy="compact")
     make_topic(shop, f"{shop.app}--orders--cursors", partitions=1)
-    shop.configure(relay={"shards": 2})
+    shop.configure({"records": {"timestamp": "event"}}, relay={"shards": 2})
     found = checks(shop, 3, "--connect")
     errors, warnings = of_level("error", found), of_level("warning", found)
     assert any(f"{shop.app}.old: it would reject" in e and "retention.ms" in e for e in errors)
