@@ -8,9 +8,9 @@ from prometheus_client import CollectorRegistry
 
 from bridge.errors import BridgeError, ErrorCode, needs_operator
 from bridge.logs import get_logger
-from bridge.redact import redact
+from bridge.service.public_errors import error_json
 
-__all__ = ["Health", "HealthLog", "Monitor", "ProcessState", "error_json"]
+__all__ = ["Health", "HealthLog", "Monitor", "ProcessState"]
 
 _log = get_logger("bridge.service")
 
@@ -24,8 +24,6 @@ ProcessState = Literal[
     "needs_operator",
     "stopping",
 ]
-
-_MAX_MESSAGE = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,14 +90,3 @@ class HealthLog:
             else:
                 log.warning("state_changed", code=health.code, error=health.error.what)
         return health
-
-
-def error_json(error: BridgeError | None) -> dict[str, str | None] | None:
-    """Format an error for the service port, which has no authentication.
-
-    Only the first line is kept, because a database may quote a row in the following ones.
-    """
-    if error is None:
-        return None
-    message = redact(error.what).partition("\n")[0][:_MAX_MESSAGE]
-    return {"code": error.code, "message": message, "hint": error.hint and redact(error.hint)}

@@ -13,7 +13,7 @@ from bridge import __version__
 from bridge.core.clean_up import KeptBecause
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import BYPASSED_ROWS, LossCause
-from bridge.core.model.positions import WatermarkPosition
+from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.errors import BridgeError
 from bridge.journals.ports.health import SWITCHOVER_STATES
 from bridge.journals.shared.log.silence import silent_log
@@ -24,7 +24,7 @@ from bridge.ops.status.slot import switchover_json, worst_by_standby
 from bridge.relay.position_text import backfills_by_id, position_text
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.observer import InstanceReport
-from bridge.service.health import Health, HealthLog, ProcessState, error_json
+from bridge.service.health import Health, HealthLog, ProcessState
 from bridge.service.journal_checks import (
     BypassedRows,
     JournalProbe,
@@ -35,6 +35,7 @@ from bridge.service.journal_checks import (
 )
 from bridge.service.metrics import gauge, health_gauges, new_registry
 from bridge.service.periodic import OVERDUE_S, PeriodicCheck, run_checks
+from bridge.service.public_errors import error_json
 from bridge.service.relay_activity import LastCommit, RelayActivity
 
 __all__ = ["RelayFacts", "RelayMonitor", "relay_health"]
@@ -151,7 +152,7 @@ class RelayMonitor:
             "owner": self._process.owner,
             **self.health().as_json(),
             "pause": (pause := self._process.pause) and pause.as_json(),
-            "lost_events": (lost := self._loss.lost) and lost.as_json(),
+            "lost_events": (lost := self._loss.lost) and {"at_ms": lost.at_ms, "count": lost.count},
             "losses": losses_json(self._loss.losses or {}),
             "last_error": last_error
             and {**(error_json(last_error[0]) or {}), "at_ms": last_error[1]},
@@ -340,7 +341,7 @@ def _shard_json(
     return {
         "shard": shard,
         "leader": last is not None,
-        "position": last and position_text(last.cursor.position, by_id=by_id),
+        "position": last and _public_position(last.cursor.position, by_id=by_id),
         "rows": last and last.cursor.rows,
         "committed_at_ms": last and last.cursor.committed_at_ms,
         "watermark_ms": last and _watermark_ms(last.cursor),
@@ -353,15 +354,14 @@ def _shard_json(
         },
         "late_records": last and last.late_records,
         "parked_entities": last and last.parked_entities,
-        "parked": [
-            {
-                "persistence_id": entity.persistence_id,
-                "sequence_nr": entity.first,
-                "reason": entity.reason,
-            }
-            for entity in (last.parked if last else ())
-        ],
     }
+
+
+def _public_position(position: Position, *, by_id: bool) -> str:
+    """Format a position without its sort key or resume token, which can hold an entity's id."""
+    if isinstance(position, WatermarkPosition):
+        return "change stream" if position.feed else "index"
+    return position_text(position, by_id=by_id).partition(", after (")[0]
 
 
 def _watermark_ms(cursor: Cursor) -> int | None:

@@ -16,8 +16,9 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from bridge import span_hooks
 from bridge.errors import ConfigError
-from bridge.service.health import Health, Monitor, error_json
+from bridge.service.health import Health, Monitor
 from bridge.service.page import render_page, stylesheet
+from bridge.service.public_errors import error_json
 
 __all__ = ["serving"]
 

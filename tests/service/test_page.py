@@ -52,7 +52,7 @@ def chromium(tmp_path):
     )
 
 
-def test_tags_and_ids_stay_text_and_payloads_are_not_shown(make_stage, chromium):
+def test_tags_stay_text_and_neither_ids_nor_payloads_are_shown(make_stage, chromium):
     stage = make_stage()
     parked = Event(EventId(_ID, 1), ("orders",), None, 0, padding=1_100_000)
     stage.append([*rows("a", 2, tags=[_TAG]), parked])
@@ -63,6 +63,7 @@ def test_tags_and_ids_stay_text_and_payloads_are_not_shown(make_stage, chromium)
         shown = [loaded.stdout, relay.get("/api/v1/status").text, relay.get("/metrics").text]
     page = _Document(loaded.stdout)
     assert page.elements.isdisjoint({"script", "img"})
-    assert {f"{stage.app}/orders: leading", _TAG, _ID[:-1] + "\\u202e"} <= set(page.texts)
+    assert {f"{stage.app}/orders: leading", _TAG} <= set(page.texts)
     assert "Content Security Policy" not in loaded.stderr, "the page keeps its own policy"
+    assert not any("u202e" in text for text in shown)
     assert not any("xxxxxxxx" in text or '"writer"' in text for text in shown)

@@ -83,4 +83,5 @@ def test_a_hung_handler_is_not_ready(handler, make_stage, tmp_path, monkeypatch)
     with served(stage.bridge, "worker", "project", "hanging:hanging") as worker:
         answer = worker.wait_for_state("unavailable")
         assert answer.status == 503
-        assert "event 'a'/1 takes longer than 1 s" in str(worker.status())
+        assert f"an event takes longer than 1 s (topic {stage.topic()}, " in answer.text
+        assert "'a'" not in str(worker.status())

@@ -245,7 +245,8 @@ class Applier:
     def _too_slow(self, event: Event) -> UnavailableError:
         return UnavailableError(
             f"handler: applying event {shortened(event.persistence_id)!r}/{event.sequence_nr} "
-            f"takes longer than {self._slow_s:g} s",
+            f"takes longer than {self._slow_s:g} s (topic {event.topic}, partition "
+            f"{event.partition}, offset {event.offset})",
             "give its calls time-outs; if this is expected, set timeout_s to ten times as long",
             code="handler-unavailable",
         )

@@ -139,7 +139,7 @@ class FailurePolicy:
         if is_outage(failure.error):
             await self._call_hook(failure)
             hint = "a service that it needs is down; the event is tried again without a limit"
-            what = f"handler: applying {_name(record)}: {cause_of(failure.error)}"
+            what = f"handler: applying {_located(record)}: {cause_of(failure.error)}"
             self._wait(claim.key, UnavailableError(what, hint, code="handler-unavailable"))
             if failure.index is not None:
                 await self._isolate(claim, record, applied, failure)
@@ -147,12 +147,12 @@ class FailurePolicy:
             hint = (
                 "the database is busy or was unreachable; the event is tried again without a limit"
             )
-            what = f"read model: applying {_name(record)}: {cause_of(failure.error)}"
+            what = f"read model: applying {_located(record)}: {cause_of(failure.error)}"
             self._wait(claim.key, UnavailableError(what, hint, code="database-unavailable"))
         else:
             await self._call_hook(failure)
             if isinstance(failure.error, HandlerTimeoutError):
-                what = f"applying {_name(record)}: {failure.error}"
+                what = f"applying {_located(record)}: {failure.error}"
                 retries.error = UnavailableError(what, code="handler-unavailable")
             if failure.index is None:
                 retries.suspects = range(chunk[0].offset, chunk[-1].offset + 1)
@@ -187,7 +187,7 @@ class FailurePolicy:
         if delay_ms is not None:
             retries.resume_s = now_s() + delay_ms / 1000
             if would_block and not isinstance(failure.error, HandlerTimeoutError):
-                what, hint = f"applying {name}: {cause}", "the event is tried again"
+                what, hint = f"applying {_located(record)}: {cause}", "the event is tried again"
                 retries.error = UnavailableError(what, hint, code="handler-unavailable")
         elif is_letter:
             retries.given_up = (record.offset, cause)
@@ -236,8 +236,7 @@ class FailurePolicy:
         malformed = isinstance(failure.error, MalformedRecordError)
         fix = "" if malformed else "correct the handler or the read model and start it again, or "
         return OperatorError(
-            f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
-            f"{record.partition}, offset {record.offset}) could not be applied: "
+            f"projection {self._projection.name}: {_located(record)} could not be applied: "
             f"{cause_of(failure.error)}",
             f"the projection resumes at {_name(record)}: {fix}run "
             + command("skip", self._projection.name),
@@ -253,6 +252,12 @@ def _name(record: InboundRecord) -> str:
         return "a record that is not an event"
     entity, digits = key.decode(errors="replace"), number.decode(errors="replace")
     return f"event {shortened(entity)!r}/{digits.lstrip('0')}"
+
+
+def _located(record: InboundRecord) -> str:
+    """Add the record's place, which is all that the service port shows of it."""
+    place = f"topic {record.topic}, partition {record.partition}, offset {record.offset}"
+    return f"{_name(record)} ({place})"
 
 
 def now_s() -> float:
