@@ -98,6 +98,8 @@ ErrorCode = Literal[
     "reanchor-refused",
     "cut-over-refused",
     "command-refused",
+    "loss-reported",
+    "replay-incomplete",
     "projection-handler",
     "projection-offsets",
     "projection-stores",

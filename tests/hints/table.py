@@ -69,6 +69,7 @@ NO_RELAY_STOPS = {
         "reanchor-refused",
         "cut-over-refused",
         "command-refused",
+        "replay-incomplete",
     ),
     "only a projection raises it": (
         "handler-unavailable",
@@ -87,6 +88,10 @@ NO_RELAY_STOPS = {
 }
 
 FOLLOWED_ELSEWHERE = {
+    "loss-reported": (
+        "integration/test_left_out_rows.py",
+        "test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted",
+    ),
     "risk-refused": (
         "integration/test_risks.py",
         "test_a_slot_without_a_limit_is_refused_until_the_remedy_is_followed",
