@@ -9,6 +9,7 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
+from bridge.journals.postgres.db.commit_markers import MarkerRows
 from bridge.journals.postgres.db.connection import (
     check_primary,
     connect,
@@ -40,9 +41,8 @@ class PostgresReader:
         self._label = f"bridge relay {'/'.join(target.relay)}"
         self._state = PostgresState(target.relay, table)
         self._witness = Witness(self._state, shard=options.shard.number)
-        self._markers = self._state.markers(synchronous=target.standbys == "synchronous")
         self._barrier = DurabilityBarrier(
-            target.standbys, lambda conn: self._markers.flush(conn, options.shard.number)
+            target.standbys, lambda conn: self._markers().flush(conn, options.shard.number)
         )
         self._durability: Barrier = self._barrier  # a polling reader may choose another
         self._queries = ReadQueries(table, options.limits)
@@ -64,6 +64,9 @@ class PostgresReader:
             if not purpose:  # the long queries of a catch-up need plans for their values
                 own_session(conn)
         return conn
+
+    def _markers(self) -> MarkerRows:
+        return self._state.markers(synchronous=self._standbys == "synchronous")
 
     def _errors(self, doing: str = "reading") -> AbstractContextManager[None]:
         return database_errors(f"{doing} journal {self.display_name}")

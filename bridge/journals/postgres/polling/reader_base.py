@@ -32,7 +32,7 @@ class PollingReader(PostgresReader):
         if is_relay and not self._durability.writes:
             _log.info("reads_confirmed_by_commits", table=self.display_name)
         self._durability = barrier = CommitBarrier(
-            self._markers,
+            self._markers(),
             self._options.shard.number,
             identity.log,
             leaves_markers=is_relay,
