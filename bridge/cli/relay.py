@@ -26,7 +26,8 @@ _NAMED_TOPICS = 20
 @click.option(
     "--until-caught-up",
     is_flag=True,
-    help="Exit with code 0 once everything committed when the relay started is published.",
+    help="Exit once everything committed when the relay started is published; with code 6 if a "
+    "report of a loss is open.",
 )
 @pass_state
 def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
@@ -52,6 +53,8 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     from bridge.kafka.factory import kafka_topics
     from bridge.logs import get_logger
+    from bridge.ops.audit.losses import known_losses, require_no_losses
+    from bridge.ops.context import JournalContext
     from bridge.relay.factory import assemble_relay
     from bridge.relay.process.gate import PauseGate
     from bridge.relay.process.memory_tuning import collecting_garbage, tune_gc
@@ -66,6 +69,9 @@ def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     kafka_topics(config).await_visible(instance.topics)
     topics = instance.topics[:_NAMED_TOPICS]
     get_logger("bridge.cli").info("published", events=instance.rows, topics=topics)
+    if not stop.received:
+        context = JournalContext(config, journal)
+        require_no_losses(journal, known_losses(context, context.ledger()))
 
 
 def _serve(state: CliState, journal: str, stop: StopRequest) -> None:

@@ -62,6 +62,7 @@ def replay(
 
     Relays and writers can keep running. Events that the topic has are skipped, so an interrupted
     replay can be run again. TIME is ISO 8601, such as 2026-03-01T08:00, by default in UTC.
+    Exits with code 6 if it had to leave out events.
     """
     from bridge.kafka.acl.errors import AclError
     from bridge.ops.context import JournalContext
@@ -96,3 +97,5 @@ def replay(
         lines = [_RESULTS[result].format(**shown, left=counts.to_send)]
         lines += [f"  {remark}" for remark in counts.remarks(has_finished=has_finished)]
         click.echo(json.dumps(shown, indent=2) if as_json else "\n".join(lines))
+    if not dry_run:
+        counts.require_nothing_missing(to)

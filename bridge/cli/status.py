@@ -19,7 +19,7 @@ def status(state: CliState, journal: str | None, as_json: bool) -> None:
     """Show each journal's cursor, lag and problems.
 
     The lag is measured in the journal, so no relay needs to run. Exits with code 6 if an operator
-    must act, and with code 4 if a server is unreachable.
+    must act, as on a report of a loss, and with code 4 if a server is unreachable.
     """
     from bridge.ops.status.collect import collect_status  # noqa: PLC0415 - slow
     from bridge.ops.status.view import status_json, status_text  # noqa: PLC0415 - slow

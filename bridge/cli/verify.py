@@ -91,8 +91,9 @@ def verify(
 ) -> None:
     """Compare a journal with its topics.
 
-    Exits with code 1 if they differ. Relays and writers can keep running. With --watch it prints
-    each difference once, until SIGTERM or SIGINT, and exits with code 1 if it found any.
+    Exits with code 1 if they differ, or else with code 6 if a report of a loss is open. Relays and
+    writers can keep running. With --watch it prints each difference once, until SIGTERM or SIGINT,
+    and exits with code 1 if it found any.
     """
     if not watch and interval_s is not None:
         raise click.UsageError("--interval requires --watch")
@@ -120,6 +121,7 @@ def _once(
     config: "Config", journal: str, sample: float, as_json: bool, keys_only: bool, receipts: bool
 ) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as after SIGINT
+    from bridge.ops.audit.losses import require_no_losses
     from bridge.ops.verify.run import verify as compare
     from bridge.ops.verify.view import report_text
 
@@ -145,6 +147,8 @@ def _once(
             "asks for your decision with --if-unknown, and lets the clean-up delete all of them",
             err=True,
         )
+    if report.clean:
+        require_no_losses(journal, report.losses)
     return report.clean
 
 
@@ -164,11 +168,12 @@ def watch_journal(
     """
     stop = StopRequest()
     stop.listen()
+    from bridge.ops.audit.losses import require_no_losses
     from bridge.ops.verify.view import json_lines, text_lines
     from bridge.ops.verify.watch import VerifyWatcher
 
     lines = json_lines if as_json or not sys.stdout.isatty() else text_lines
-    clean, rounds = True, 0
+    clean, last = True, None
     with StepProgress() as view:
         try:
             stop.on_stop(_interrupt)
@@ -182,12 +187,14 @@ def watch_journal(
                     clean = clean and found.report.clean
                     view.clear()
                     click.echo("\n".join(lines(found)))
-                    rounds += 1
+                    last = found.report
         except KeyboardInterrupt:
             pass  # the normal way to stop
-    if not rounds:
+    if last is None:
         said = "stopped in the first round: no record was compared"
         click.echo(json.dumps({"result": "nothing_compared"}) if lines is json_lines else said)
+    elif clean:
+        require_no_losses(last.journal, last.losses)
     return clean
 
 

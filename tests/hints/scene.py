@@ -148,7 +148,7 @@ class Scene(OutboxStage):
 
     def _run(self, command, hint):
         named = [one for one in _DECISIONS if f"`{one}`" in hint]
-        while (ended := self._at_a_terminal(command)).code:
+        while (ended := self._at_a_terminal(command)).work_code:
             asked = [one for one in named if one in ended.err.rpartition("→")[2]]
             assert asked, f"{command} has failed: {ended.err[-1000:]}"
             named.remove(asked[0])

@@ -101,7 +101,7 @@ class Trial(OutboxStage):
     def _run(self, command, hint):
         command += ["--yes"] if "reanchor" in command else []
         flags = [flag for flag in ("--drop-events", "--if-unknown skip") if f"`{flag}`" in hint]
-        while (ended := self.bridge.end_of_call(*command)).code:
+        while (ended := self.bridge.end_of_call(*command)).work_code:
             asked = [flag for flag in flags if flag in ended.err.rpartition("→")[2]]
             assert asked, ended
             flags.remove(asked[0])

@@ -83,6 +83,18 @@ class Ended:
         """Its output as JSON."""
         return json.loads(self.out)
 
+    @property
+    def work_code(self) -> int:
+        """Its exit code; 0 if it has done its work, and failed only for an open report of a loss."""
+        if self.out.startswith('{\n  "app"') and '"losses"' in self.out:  # `status --json`
+            found = self.json["journals"]
+            has_loss = any(one["losses"] for one in found)
+            has_more = any(one["problems"] or one["failure"] for one in found)
+        else:
+            has_loss = "loss-reported" in self.err or "\n  LOSS " in self.out
+            has_more = "\n  PROBLEM " in self.out or "\n  FAILED " in self.out
+        return 0 if self.code == 6 and has_loss and not has_more else self.code
+
 
 @dataclass(frozen=True)
 class Bridge:
@@ -100,7 +112,7 @@ class Bridge:
         """Run a command to its end; its standard output.
 
         Raises:
-            AssertionError: it exited with a non-zero code; includes its output.
+            AssertionError: its `Ended.work_code` is not 0; includes its output.
         """
         return _succeeded(arguments, self.end_of_run(*arguments, timeout_s=timeout_s))
 
@@ -151,7 +163,7 @@ def _discard(process: Process) -> int:
 
 def _succeeded(arguments: tuple[str, ...], ended: Ended) -> str:
     said = f"{ended.out}\n{ended.err}"[-_LOG_TAIL:]
-    assert ended.code == 0, f"{arguments} ended with {ended.code}:\n{said}"
+    assert ended.work_code == 0, f"{arguments} ended with {ended.code}:\n{said}"
     return ended.out
 
 

@@ -46,13 +46,13 @@ def check_commands(stage, sections):
     stage.drain()
     assert "payload is NULL" in stage.bridge.call("dlq", "list")
     stage.bridge.end_of_call("dlq", "discard", "b", "1", "--wait", "0")
-    assert stage.drain().code == 0
+    assert stage.drain().work_code == 0
     assert stage.published() == [("red", "a/1"), ("red", "a/2"), ("red", "b/2")]
 
     Administrator(stage.servers).delete_topic(f"{stage.app}--orders--cursors")
     stage.add("a", 3, payload=adapted("Paid", {"n": 3}))
     stage.bridge.call("cursors", "reanchor", "--yes")
-    assert stage.drain().code == 0
+    assert stage.drain().work_code == 0
     assert [event_id for _, event_id in stage.published()] == ["a/1", "a/2", "b/2", "a/3"]
 
     expected = [{"n": n} for n in (1, 1, 2, 3)]

@@ -21,7 +21,7 @@ class StoreStage:
 
     def drain(self):
         ended = self.bridge.end_of_run("relay", "--until-caught-up", timeout_s=120)
-        assert ended.code == 0, ended
+        assert ended.work_code == 0, ended
         return ended.err
 
     def status(self):

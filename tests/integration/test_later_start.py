@@ -37,7 +37,7 @@ def _checked(stage):
 
 def _relay_log(stage):
     ended = stage.bridge.end_of_run("relay", "--until-caught-up")
-    assert ended.code == 0, ended
+    assert ended.work_code == 0, ended
     return ended.err
 
 

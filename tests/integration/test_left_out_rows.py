@@ -1,9 +1,11 @@
 """A row of an outbox table that the relay does not publish is parked or reported."""
 
 import json
+import re
 
 import pytest
 
+from tests.hostile.consumer import TopicReader
 from tests.integration.outbox_stage import OutboxStage
 from tests.services.mysql import READABLE_LOG
 
@@ -20,7 +22,7 @@ def stage(request, tmp_path, kafka, app):
 def _logged(stage, event):
     """Run a relay until it has caught up, and return its log lines of one kind."""
     end = stage.bridge.end_of_run("relay", "--until-caught-up")
-    assert end.code == 0, end.err
+    assert end.work_code == 0, end.err
     return [json.loads(line) for line in end.err.splitlines() if f'"{event}"' in line]
 
 
@@ -48,21 +50,34 @@ def test_rows_without_a_topic_are_parked_and_deleted_ones_are_counted(stage):
     assert {one["persistence_id"] for one in parked if "no topic" in one["reason"]} == {"o4", "o5"}
     assert stage.verified() == {"parked": len(parked), "compared": 3}
     assert _given_up(stage) == ["backfill_rows_missing"]
+    commands = [("status",), ("verify",), ("relay", "--until-caught-up")]
+    ends = [stage.bridge.end_of_run(*command) for command in commands]
+    assert [end.code for end in ends] == [6, 6, 6]
+    [hint] = {re.search(r"run `bridge ([^`]+)`", end.out + end.err)[1] for end in ends}
+    stage.bridge.call(*hint.split())
+    assert [stage.bridge.end_of_run(*command).code for command in commands] == [0, 0, 0]
     said = stage.bridge.call("uninstall", "--drop-events")
     assert f"{len(parked)} events parked and not published" in said
 
 
 @pytest.mark.parametrize("stage", ["postgres"], indirect=True)
-def test_without_the_keys_for_a_poller_a_row_without_a_topic_is_reported_and_holds_up_none(stage):
+@pytest.mark.parametrize(
+    ("tag", "published"), [("all", [0, 1]), ("order", [1])], ids=["all", "exclude"]
+)
+def test_a_deleted_row_without_a_topic_is_parked_until_the_routing_decides(stage, tag, published):
     stage.create_outbox()
     stage.configure()
     stage.bridge.call("init")
-    stage.sql("INSERT INTO outbox VALUES (gen_random_uuid(), '', 'a', 'T', '{}')")
+    insert = "INSERT INTO outbox VALUES (gen_random_uuid(), '', 'a', 'T', :payload)"
+    stage.sql(insert, "DELETE FROM outbox", payload='{"n": 0}')
     stage.write("a", 1)
-    [line] = _logged(stage, "rows_without_topic")
-    assert (line["rows"], line["first"][0].partition("/")[0]) == (1, "a")
-    assert stage.values() == {"a": [1]}
-    assert _given_up(stage) == ["rows_without_topic"]
+    stage.drain()
+    assert (stage.values(), "`topics.all`" in stage.bridge.call("dlq", "list")) == ({}, True)
+    topic = f"{stage.app}.{tag}"
+    stage.configure(topics={"all": topic} if tag == "all" else {"exclude": [""]})
+    stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")
+    stage.drain()
+    assert [json.loads(r.value)["n"] for r in stage.records() if r.topic == topic] == published
 
 
 def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
@@ -87,22 +102,25 @@ def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
 
 
 @pytest.mark.parametrize("stage", ["mariadb"], indirect=True)
-def test_a_replay_maps_deleted_rows_of_a_binary_log_by_the_corrected_columns(stage):
+def test_a_copy_from_a_binary_log_has_only_the_named_columns_and_is_mapped_again(stage):
     stage.sql(
         "CREATE TABLE outbox (id binary(16) PRIMARY KEY, aggregatetype varchar(9),"
-        " aggregateid varchar(9), type varchar(9), payload text, unread float DEFAULT 1,"
+        " aggregateid varchar(9), type varchar(9), payload text, iban text DEFAULT 'DE02100',"
         " body text CHARACTER SET latin1, tries int DEFAULT 7, at datetime(3) DEFAULT '2020-01-02')"
     )
     insert = """INSERT INTO outbox (id, aggregatetype, aggregateid, body)
         VALUES (UNHEX(MD5(:n)), 'order', 'a', CONCAT('{"n": "ä', :n, '"}'))"""
     stage.sql(insert, n=1)
-    stage.configure()
+    named = {"event_id": "id", "headers": ["tries", "body"], "timestamp": "at"}
+    stage.configure(columns=named)
     stage.bridge.call("init")
     stage.sql(insert, n=2)
     stage.drain()
     assert stage.values() == {}
+    letters = [one.value for one in TopicReader(stage.servers, f"{stage.app}--orders--dlq").read()]
+    assert (len(letters), any(b"DE02100" in value for value in letters)) == (4, False)
     stage.sql("DELETE FROM outbox")
-    corrected = {"payload": "body", "event_id": "id", "headers": ["tries"], "timestamp": "at"}
+    corrected = named | {"payload": "body", "headers": ["tries"]}
     stage.sql("ALTER TABLE outbox ADD added_since text")
     stage.configure(columns=corrected | {"metadata": "added_since"})
     stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")

@@ -183,7 +183,7 @@ def test_a_running_relay_stops_and_dead_letters_are_found_across_a_switch(sqlite
         journal.bridge.call(*_ACCEPT)
         assert zombie.commit(b"") is not None, "nothing with the old count follows the switch"
     sqlite_stage.add(moved, 2)
-    assert sqlite_stage.drain().code == 0
+    assert sqlite_stage.drain().work_code == 0
     assert len(journal.bridge.call("dlq", "show", moved, "--json").splitlines()) == 2
 
 

@@ -63,7 +63,7 @@ def _catch_up(stage: Stage) -> None:
 
 def _counts(stage: Stage) -> dict[str, int]:
     """Return the separate counts of `verify`, which must find no fault."""
-    report = json.loads(_bridge(stage, "verify", "--json"))
+    report = stage.bridge.verify()
     kinds = ("missing", "duplicated", "inverted", "unexpected", "parked", "discarded")
     return {kind: report[kind] for kind in kinds if report[kind]}
 

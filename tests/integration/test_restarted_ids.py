@@ -27,7 +27,7 @@ def _write_from_id_1(outbox, *keys):
 def _reported(outbox):
     """Run a relay until it has caught up, and return the events that it names as repeated."""
     end = outbox.bridge.end_of_run("relay", "--until-caught-up")
-    assert end.code == 0, end.err
+    assert end.work_code == 0, end.err
     lines = [json.loads(line) for line in end.err.splitlines() if '"keys_repeated"' in line]
     assert [line["rows"] for line in lines] == [len(line["first"]) for line in lines]
     return [key for line in lines for key in line["first"]]

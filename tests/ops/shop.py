@@ -62,7 +62,7 @@ class Shop:
     def status(self, code: int = 0) -> dict[str, Any]:
         """Return the journal's `status --json`, which must exit with `code`."""
         answer = self.bridge("status", "--json")
-        assert answer.code == code, str(answer)
+        assert answer.work_code == code, str(answer)
         [journal] = answer.json["journals"]
         assert isinstance(journal, dict)
         return journal
@@ -70,7 +70,7 @@ class Shop:
     def differences(self) -> dict[str, int]:
         """Return the informational counts of a `verify` that finds no difference."""
         answer = self.bridge("verify", "--json")
-        assert answer.code == 0, str(answer)
+        assert answer.work_code == 0, str(answer)
         kinds = ("not_published_yet", "before_start", "late")
         return {kind: answer.json[kind] for kind in kinds if answer.json[kind]}
 
@@ -78,7 +78,7 @@ class Shop:
         """Run a relay until it has caught up or exits with `code`, and return its log."""
         bridge = Bridge(self.config, self.folder / "relay.log")
         ended = bridge.end_of_run("relay", "--until-caught-up")
-        assert ended.code == code, ended.err
+        assert ended.work_code == code, ended.err
         return ended.err
 
     @contextmanager

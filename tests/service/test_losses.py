@@ -5,6 +5,7 @@ import pytest
 
 from tests.integration.poller import PolledOutbox, url_of
 from tests.service.port import served
+from tests.waiting import wait_until
 
 _NO_TOPIC = "INSERT INTO outbox (message_key, body) VALUES ('{key}', '{{}}')"
 
@@ -20,12 +21,23 @@ def _install(outbox, **settings):
     outbox.add("a")
 
 
+def _discard(outbox, key):
+    """Have the running relay park a row without a topic, and discard it."""
+    outbox.sql(_NO_TOPIC.format(key=key))
+
+    def parked():
+        return outbox.bridge.end_of_call("dlq", "list", "--json").json["orders"]["parked"]
+
+    [entity] = wait_until(lambda: [one for one in parked() if one["persistence_id"] == key], 60)
+    outbox.bridge.call("dlq", "discard", key, str(entity["first"]))
+
+
 def _reported(outbox):
     """Return the open causes, on which `status` and `verify` must agree."""
     status = outbox.bridge.end_of_call("status", "--json")
     losses = status.json["journals"][0]["losses"]
     coverage = outbox.bridge.end_of_call("verify", "--json").json["coverage"]
-    assert (status.code, coverage.get("given_up", {})) == (0, losses)
+    assert (status.code, coverage.get("given_up", {})) == (6 if losses else 0, losses)
     return sorted(losses)
 
 
@@ -38,35 +50,21 @@ def test_a_report_stays_until_it_is_acknowledged_and_the_next_one_is_open(outbox
     with served(outbox.bridge, "relay") as relay:
         relay.wait_for_metric("bridge_publishing", 2)
         relay.wait_for_metric("bridge_loss_reported", 0)
-        outbox.sql(_NO_TOPIC.format(key="b"))
-        relay.wait_for_metric("bridge_loss_reported", 1, cause="rows_without_topic")
-        assert _reported(outbox) == list(relay.status()["losses"]) == ["rows_without_topic"]
-        assert "rows_without_topic" in relay.get("/status").text
-        assert "acknowledge --journal orders rows_without_topic`" in outbox.bridge.call("status")
+        _discard(outbox, "b")
+        relay.wait_for_metric("bridge_loss_reported", 1, cause="discarded")
+        assert _reported(outbox) == list(relay.status()["losses"]) == ["discarded"]
+        assert "discarded" in relay.get("/status").text
+        assert "acknowledge --journal orders discarded`" in outbox.bridge.call("status")
 
-        assert "nothing to acknowledge" in outbox.bridge.call("acknowledge", "discarded")
-        assert "acknowledged rows_without_topic" in outbox.bridge.call("acknowledge")
+        assert "nothing to acknowledge" in outbox.bridge.call("acknowledge", "reanchor")
+        assert "acknowledged discarded" in outbox.bridge.call("acknowledge")
         relay.wait_for_metric("bridge_publishing", 2)
         relay.wait_for_metric("bridge_loss_reported", 0)
-        assert "journal and topics agree" in outbox.bridge.call("verify")
+        assert _reported(outbox) == []
 
-        outbox.sql(_NO_TOPIC.format(key="b"))
-        relay.wait_for_metric("bridge_loss_reported", 1, cause="rows_without_topic")
-    assert outbox.verified() == {"compared": 1}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("product", ["postgresql", "mariadb"])
-@pytest.mark.parametrize("log", [True, False])
-def test_a_later_run_does_not_report_an_acknowledged_row_again(outbox, log):
-    _install(outbox, log=log)
-    outbox.drain()
-    outbox.sql(_NO_TOPIC.format(key="b"))
-    outbox.drain()
-    assert _reported(outbox) == ["rows_without_topic"]
-    outbox.bridge.call("acknowledge")
-    outbox.drain()
-    assert _reported(outbox) == []
+        _discard(outbox, "c")
+        relay.wait_for_metric("bridge_loss_reported", 1, cause="discarded")
+    assert outbox.verified() == {"discarded": 2, "compared": 1}
 
 
 @pytest.mark.slow

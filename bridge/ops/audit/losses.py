@@ -8,6 +8,7 @@ from bridge.config import Journal
 from bridge.core.model.losses import LossCause, Losses
 from bridge.envelope.lost_events import LostEvents, is_acknowledged, noted_losses
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.losses import RecordsLosses
 from bridge.ops.context import JournalContext
@@ -20,6 +21,7 @@ __all__ = [
     "losses_in_database",
     "losses_json",
     "open_losses",
+    "require_no_losses",
 ]
 
 
@@ -52,6 +54,16 @@ def open_losses(ledger: ParkedLedger, in_database: Losses) -> Losses:
         reports.append((LossCause.DATABASE, lost.at_ms))
     latest = dict(sorted(reports, key=lambda report: report[1] or 0))
     return {c: at_ms for c, at_ms in latest.items() if not is_acknowledged(c, at_ms, ledger.notes)}
+
+
+def require_no_losses(journal: str, losses: Losses) -> None:
+    """Raise `OperatorError` while a report is open, so that scripts notice it."""
+    if losses:
+        raise OperatorError(
+            f"journal {journal}: a loss was reported: {'; '.join(describe_losses(losses))}",
+            loss_hint(journal, losses),
+            code="loss-reported",
+        )
 
 
 def loss_hint(journal: str, causes: Iterable[LossCause]) -> str:

@@ -4,6 +4,8 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
+from bridge.errors import OperatorError
+
 __all__ = ["ReplayCounts"]
 
 _LEFT_OUT: Final = {
@@ -21,6 +23,11 @@ _LEFT_OUT: Final = {
     "`bridge verify` lists the latter",
 }
 """Each reason for leaving an event out, with its remedy if there is one."""
+
+_UNINTENDED: Final = ("parked", "marked_sent", "deleted", "unreadable")
+"""The other reasons lose no event, or follow from the configuration or an operator's decision."""
+
+_UNCOUNTED: Final = "deleted rows whose records have expired, or that a poller had sent"
 
 
 @dataclass(slots=True)
@@ -57,6 +64,19 @@ class ReplayCounts:
         """The events that match the options, and that the topic does not get."""
         return sum(getattr(self, reason) for reason in _LEFT_OUT)
 
+    def require_nothing_missing(self, topic: str) -> None:
+        """Raise `OperatorError` if the topic lacks, or may lack, events that were asked for."""
+        missing = [reason for reason in _UNINTENDED if getattr(self, reason)]
+        reasons = [f"{getattr(self, reason)} {_LEFT_OUT[reason]}" for reason in missing]
+        if self.may_lack_more:
+            reasons.append(f"any {_UNCOUNTED}")
+        if reasons:
+            raise OperatorError(
+                f"topic {topic} has not got all events that match the options",
+                f"it lacks {'. It lacks '.join(reasons)}",
+                code="replay-incomplete",
+            )
+
     def as_dict(self, *, has_finished: bool) -> dict[str, Any]:
         """Return the counts as JSON. The keys are public."""
         unavailable = self.unknown_order + self.unknown_id + self.unreadable
@@ -71,7 +91,7 @@ class ReplayCounts:
             if count := getattr(self, reason):
                 yield f"left out: {count} {meaning}"
         if self.may_lack_more:
-            yield "not counted: deleted rows whose records have expired, or that a poller had sent"
+            yield f"not counted: {_UNCOUNTED}"
         if has_finished and not (self.selected or self.left_out):
             yield "no event matches the options"
         yield from (f"no selected row has the tag {tag!r}" for tag in self.unmatched_tags)

@@ -112,7 +112,7 @@ class JournalStatus:
     @property
     def exit_code(self) -> int:
         """6 if an operator must act, else the exit code of `failure`, else 0."""
-        if self.problems:
+        if self.problems or self.losses:
             return OperatorError.exit_code
         return self.failure.exit_code if self.failure else 0
 

@@ -55,7 +55,7 @@ class Commands:
         for _ in range(_MAX_HINTS):
             answer = ("--if-unknown", decision.answer) if decision else ()
             ended = self.run(*command, *answer, depth=depth)
-            if ended.code == 0:
+            if ended.work_code == 0 or "replay-incomplete" in ended.err:
                 self._judge(command, decision)
                 self._heed_warning(command, ended, depth + 1)
                 return ended, decision

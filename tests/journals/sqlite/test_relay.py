@@ -15,7 +15,7 @@ from tests.services import KafkaBroker
 
 def _bridge(config: Path, *arguments: str, code: int = 0) -> str:
     ended = Bridge(config, config.with_suffix(".log")).end_of_run(*arguments)
-    assert ended.code == code, ended.err
+    assert ended.work_code == code, ended.err
     return ended.out
 
 

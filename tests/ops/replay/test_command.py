@@ -179,7 +179,7 @@ def test_parked_and_discarded_events_are_left_out(shop):
     assert "has no cursor" in replay(shop, code=6).err
     shop.relay()
     _write(shop, ("a", 3))
-    assert "left out: 2 parked events" in replay(shop).out
+    assert "left out: 2 parked events" in replay(shop, code=6).out
     with Relay(bridge_of(shop)):
         bridge_of(shop).run("dlq", "discard", "a", "2")
         wait_until(lambda: "a/3" in ids(shop, ".red"), 60, "the entity is released")
@@ -198,4 +198,4 @@ def test_an_existing_topic_is_used_as_it_is(shop):
     topics.create([f"{shop.app}-brief"], 1, {"retention.ms": "60000"})
     replay(shop)
     assert {record[1] for record in records(shop)} == set(range(5))
-    assert "-brief: its time is older than retention.ms" in replay(shop, to="-brief", code=6).err
+    assert replay(shop, "--json", to="-brief").json["sent"] == 50

@@ -19,7 +19,8 @@ def _replay(stage, *options, to="again"):
 
 def _counts(stage, *options, to="again"):
     ended = _replay(stage, "--json", *options, to=to)
-    assert ended.code == 0, ended.err
+    is_short = any(ended.json[key] for key in ("marked_sent", "deleted", "may_lack_more"))
+    assert (ended.code, "replay-incomplete" in ended.err) == (6 * is_short, is_short), ended.err
     return {key: ended.json[key] for key in (*_COUNTS, "complete") if ended.json[key]}
 
 

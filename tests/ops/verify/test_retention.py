@@ -111,12 +111,12 @@ def test_reanchor_publishes_what_is_certainly_missing_and_asks_about_the_rest(tr
     assert (code, "4 events have no record" in said, "--if-unknown skip" in said) == (6, True, True)
 
     assert _reanchor(trimmed, "--if-unknown", "skip")[0] == 0
-    report = trimmed.verify(0)
+    report = trimmed.verify(6)
     assert (report["records"], report["expired"]) == (5, 4)
     assert list(report["coverage"]["given_up"]) == ["reanchor"]
 
     assert _reanchor(trimmed, "--if-unknown", "publish")[0] == 0
-    assert trimmed.differences(0) == {"late": 1}  # a/1, after a/4
+    assert trimmed.differences(6) == {"late": 1}  # a/1, after a/4
 
 
 @pytest.mark.slow
@@ -127,4 +127,4 @@ def test_reanchor_skips_no_event_that_is_written_after_its_comparison(trimmed):
     reanchorer.close()
     seen = read_committed(trimmed.servers, trimmed.topic())
     assert [dict(record.headers)["ce_id"] for record in seen] == ["a/2", "a/3", "b/1", "c/1"]
-    assert trimmed.verify(0)["records"] == 4
+    assert trimmed.verify(6)["records"] == 4

@@ -179,7 +179,7 @@ def test_concurrent_relay_and_operator_activity_is_no_difference(
             assert differences(next_round(rounds)) == {}
     assert sum(commits) > len(steps)
     published(shop)
-    counted = shop.differences(code=0)
+    counted = shop.differences(code=6)  # the discard is an open report
     assert set(counted) == {"late", "discarded", "compacted"}, counted
 
 
