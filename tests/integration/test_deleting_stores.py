@@ -56,6 +56,7 @@ def test_only_what_is_deleted_unread_since_init_is_a_loss(journal, kafka, app, t
     assert "given_up" not in shop.bridge.verify()["coverage"]
 
 
+@pytest.mark.stores
 def test_a_standalone_server_that_deletes_is_refused_unless_its_relay_runs(kafka, app, tmp_path):
     with local_mongodb(replicas=0) as server, server.scratch_url() as url:
         journal = ActorTsSubject(server, url)

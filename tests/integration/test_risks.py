@@ -11,6 +11,7 @@ from sqlalchemy import make_url
 from bridge.config import load_config
 from bridge.drivers.session_settings import UNTIL_FROZEN
 from bridge.errors import UnavailableError
+from bridge.journals.mysql.db import session as mysql_session
 from bridge.journals.registry import open_outbox_table
 from bridge.relay.risks import clean_up_risks
 from tests.hostile.relays import Relay
@@ -258,3 +259,17 @@ def test_a_listing_that_is_not_read_further_releases_the_table(database_url, sta
         stage.sql("SET lock_timeout = '60s'", "ALTER TABLE outbox ADD note text")
         with pytest.raises(UnavailableError):
             list(rows)
+
+
+def test_a_transaction_that_stalls_on_mysql_releases_the_table(request, stage_on, monkeypatch):
+    monkeypatch.setattr(mysql_session, "END_IF_FROZEN", "SET SESSION wait_timeout = 2")
+    stage = stage_on(url_of(request, "mariadb"))
+
+    def stall(session):
+        with session.brief_transaction():
+            session.rows("SELECT * FROM outbox")
+            stage.sql("SET lock_wait_timeout = 60", "ALTER TABLE outbox ADD note text")
+
+    with mysql_session.connect(stage.url, "testing") as session, pytest.raises(UnavailableError):
+        stall(session)
+    assert stage.sql("SELECT note FROM outbox") == []

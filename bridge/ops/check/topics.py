@@ -125,9 +125,7 @@ def _findings(about: str, facts: TopicFacts, settings: Mapping[str, str]) -> Ite
         what = (
             f"{topic} has retention.bytes={settings['retention.bytes']}: old events will be deleted"
         )
-        yield CheckResult(
-            "warning", about, what, "set retention.bytes=-1 if projections rebuild from it"
-        )
+        yield CheckResult("note", about, what, _UNLIMITED["retention.ms"])
 
 
 def _times(

@@ -89,6 +89,8 @@ def test_the_unedited_output_relays_the_table(stage):
     assert (found.code, "Check sent: processed_at" in found.err) == (0, True), found
     assert f"ordering: {stage.log_ordering}" in found.out
     relay(stage)
+    checks = stage.bridge.end_of_call("check", "--connect", "--json").json["checks"]
+    assert [check for check in checks if check["level"] in ("warning", "error")] == []
     assert "--table" not in discover(stage).out  # bridge's own tables are no candidates
 
 
