@@ -86,7 +86,9 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     if engine_of(session, STATE_TABLE) is None:
         yield error(f"table {STATE_TABLE} does not exist", _MISSING)
     if table.layout.is_own or columns(session, table.table):
-        yield from _check_table(session, table.table, table.layout.persistence_id[0])
+        # The default collations merge ids. That matters only where they share sequence numbers.
+        entity = table.layout.persistence_id[0] if table.layout.sequence_nr else None
+        yield from _check_table(session, table.table, entity)
     yield from _check_columns(session, table)
     if table.install is not None:
         yield from _check_table(session, table.read_table, "persistence_id")
@@ -123,14 +125,14 @@ def _check_not_replica(session: MysqlSession) -> Iterator[Finding]:
         )
 
 
-def _check_table(session: MysqlSession, name: str, id_column: str) -> Iterator[Finding]:
+def _check_table(session: MysqlSession, name: str, id_column: str | None) -> Iterator[Finding]:
     engine = engine_of(session, name)
     if engine is None:
         yield error(f"table {name} does not exist", _MISSING)
         return
     if engine != "InnoDB":
         yield error(f"table {name} is in {engine}, which has no transactions", "move it to InnoDB")
-    ids = columns(session, name).get(id_column)
+    ids = columns(session, name).get(id_column) if id_column else None
     if ids is not None and merges_ids(ids):
         yield warning(
             f"{name}: collation {ids.collation} treats ids as equal that differ in case or accents "
