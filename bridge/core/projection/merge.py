@@ -82,7 +82,9 @@ class _Backlog:
 
     def add(self, record: WaitingRecord) -> None:
         if record.begins is not None:
-            self._begin(record.begins)
+            if not self._may_be_copy(record):
+                self._end_earlier(record.begins)
+            self.transaction = record.begins
             record.precedes = record.begins.next
         elif self._last is not None and record.offset == self._last.offset + 1:
             record.precedes = self._last.precedes  # a transaction's marker would leave a gap
@@ -103,8 +105,15 @@ class _Backlog:
                 if not of_entity:
                     del self.by_entity[record.entity]
 
-    def _begin(self, transaction: TransactionId) -> None:
-        self.transaction = transaction
+    def _may_be_copy(self, record: WaitingRecord) -> bool:
+        """A mirror can repeat a transaction's first record behind later ones."""
+        if self._last is None:
+            return False
+        of_entity = self.by_entity.get(record.entity or b"")
+        is_behind = bool(of_entity and record.sequence_nr <= of_entity[-1].sequence_nr)
+        return is_behind or record.time < self._last.time
+
+    def _end_earlier(self, transaction: TransactionId) -> None:
         for earlier in reversed(self.records):
             if earlier.precedes is not None:
                 break
@@ -186,11 +195,14 @@ class Lane:
         if any(self._count(other, 1, times) for other in free):
             return self._count(tp, limit, times)
 
-        # If every next record waits for another, some numbers repeat, and a record will fail.
+        # If every next record waits for another, some numbers repeat. If a copy is the cause, the
+        # record that was published first is safe; otherwise a record will fail.
         times = dict.fromkeys(times, _LATEST)
         unblocked = [other for other in free if self._count(other, 1, times)]
-        oldest = min(unblocked or free, key=lambda other: self._backlogs[other].records[0].time)
-        return int(tp == oldest)
+        firsts = {other: self._backlogs[other].records[0] for other in unblocked or free}
+        is_marked = all(first.follows != _NO_TRANSACTION for first in firsts.values())
+        ages = {other: (is_marked and first.follows, first.time) for other, first in firsts.items()}
+        return int(tp == min(ages, key=ages.__getitem__))
 
     def _count(
         self, tp: _Partition, limit: int, times: Mapping[_Partition, bytes] | None = None

@@ -99,6 +99,25 @@ def test_a_second_life_follows_the_first_although_its_number_is_lower():
         assert _merged(logs, {_A: 2, _B: 2}, Random(seed))[0] == [*logs[_B], *logs[_A]]
 
 
+@pytest.mark.parametrize(("entity", "time"), [("e", 5), ("other", 4)])
+def test_a_copy_of_a_transactions_start_does_not_put_its_rest_first(entity, time):
+    lane, transaction = Lane([_A, _B]), TransactionId(1, 5)
+    lane.add(_A, [_record(3, "e", 22, 5), _record(6, entity, 20, time, transaction)])
+    lane.add(_B, [_record(0, "e", 21, 5, transaction)])
+    lane.note_ends({_A: 7, _B: 2})
+    lane.note_positions({_A: 7, _B: 2})
+    assert (lane.admitted(_A, 9), lane.admitted(_B, 9)) == (0, 1)
+
+
+def test_a_record_that_waits_for_a_copy_goes_before_those_of_later_transactions():
+    lane, first, second = Lane([_A, _B]), TransactionId(1, 3), TransactionId(1, 5)
+    lane.add(_A, [_record(2, "e", 22, 1, second), _record(4, "f", 14, 1, first)])
+    lane.add(_B, [_record(0, "f", 15, 9, first), _record(2, "e", 21, 9, second)])
+    lane.note_ends({_A: 5, _B: 4})
+    lane.note_positions({_A: 5, _B: 4})
+    assert (lane.admitted(_A, 9), lane.admitted(_B, 9)) == (0, 1)
+
+
 def test_records_that_wait_for_each_other_do_not_stall_the_lane():
     logs = {
         _A: [_record(0, "anna", 2, time=1), _record(1, "bert", 1, time=4)],
