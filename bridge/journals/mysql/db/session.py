@@ -29,6 +29,7 @@ _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1317, 1969, 3024, 3572})
 _ROW_REFUSED = frozenset({1217, 1451, 1644})  # by a foreign key, or a trigger's SIGNAL
 _TOO_DEEP = 3157
+_PATTERN_LIMITS = (3698, 3699)
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
 
 
@@ -238,6 +239,9 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
         return RowRefusedError(what, code="database-error")
     if code == _TOO_DEEP:
         hint = "correct or delete the row whose JSON has more than 100 levels"
+        return TooDeepError(what, hint, code="database-error")
+    if code in _PATTERN_LIMITS:
+        hint = "a row's JSON is too large: raise regexp_time_limit and regexp_stack_limit"
         return TooDeepError(what, hint, code="database-error")
     if code in _UNKNOWN_OBJECT:
         return SetupError(
