@@ -20,7 +20,8 @@ from bridge.journals.dynamodb.table import (
 )
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer
-from bridge.journals.shared.messages import deletes_without_feed, holds_events, refuse_role
+from bridge.journals.ports.risks import Risk
+from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.journals.watermark.install import noting_deletions
 from bridge.writer.aws_errors import dynamodb_errors, error_code
 from bridge.writer.dynamodb.items import HEADS_INDEX
@@ -107,11 +108,28 @@ class DynamodbInstaller(Installer):
 
     def inspect(self) -> Inspection:
         with self._client(None) as client:
-            found = find(client, self._table)
-            inspection = Inspection(tuple(self._findings(found)))
-            if found is None or inspection.errors or self._table.layout != "actor-ts":
-                return inspection
-            return Inspection((*inspection.findings, *self._compaction(client, found)))
+            return Inspection(tuple(self._findings(find(client, self._table))))
+
+    def risks(self) -> Sequence[Risk]:
+        """Implement `SeesRisks`. A stream that is off has none: `install` enables it."""
+        name = self._table.name
+        with self._client(None) as client:
+            found = find(client, self._table) if self._table.layout == "actor-ts" else None
+            if found is None or found.stream is None or found.has_images:
+                return []
+            sample = client.scan(TableName=name, Limit=_SAMPLED, ProjectionExpression="deletedTo")
+        what = (
+            f"the application deletes events of table {name} (an item has deletedTo), and its "
+            "stream has no new images, so those that the relay has not read are lost"
+        )
+        remedy = "turn the stream off; `bridge init` turns it on with NEW_IMAGE"
+        return [Risk("deleted-events", what, remedy)] if any(sample["Items"]) else []
+
+    def is_in_use(self) -> bool:
+        """Implement `SeesRisks`."""
+        with self._client(None) as client:
+            notes = self._notes(client)
+            return notes is not None and notes.exists()
 
     def _additions(self, client: Any) -> list[Change]:
         if self._table.layout == "bridge" and find(client, self._table) is None:
@@ -174,21 +192,6 @@ class DynamodbInstaller(Installer):
                 "entities, which is slow and expensive",
                 "run `bridge init`",
             )
-
-    def _compaction(self, client: Any, found: TableDescription) -> Iterator[Finding]:
-        name = self._table.name
-        sample = client.scan(TableName=name, Limit=_SAMPLED, ProjectionExpression="deletedTo")
-        if not any(sample["Items"]):
-            return
-        if not found.has_images:
-            hint = "let the table's stream carry NEW_IMAGE, as `bridge init` does if it is off"
-            yield deletes_without_feed(f"table {name}", "an item has deletedTo", hint)
-            return
-        yield warning(
-            f"table {name} is compacted (an item has deletedTo): a deleted event is published from "
-            "the stream, and is lost if the relay has not read that part of it",
-            "keep a relay running; it reports such a loss as `deleted_unpublished`",
-        )
 
     @contextmanager
     def _client(self, relay_role: str | None) -> Iterator[Any]:

@@ -121,20 +121,13 @@ def compacted(display_name: str, evidence: str, hint: str = _HINT) -> Finding:
     )
 
 
-def deletes_without_feed(display_name: str, evidence: str, feed_hint: str | None = None) -> Finding:
-    """Return the warning for a store without an order whose application deletes events.
-
-    Args:
-        feed_hint: how to get a change feed that keeps deleted events; None if the store has none.
-    """
-    keep = (
-        "let the application keep the events before a snapshot for longer than a relay may lag or "
-        "be down"
-    )
+def deletes_without_feed(display_name: str, evidence: str) -> Finding:
+    """Return the warning for a store without an order whose application deletes events."""
     return warning(
         f"{display_name} is compacted ({evidence}), and no change feed keeps deleted events: "
         "frequent deletion outruns the relay, and the events that it has not read are lost",
-        f"{feed_hint}; or {keep}" if feed_hint else keep,
+        "let the application keep the events before a snapshot for longer than a relay may lag or "
+        "be down",
     )
 
 

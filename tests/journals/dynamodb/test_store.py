@@ -128,8 +128,21 @@ def test_compacted_events_are_published_from_the_stream(dynamodb: DynamodbServer
         wait_until(lambda: found.extend(reading.poll()) or len(found) >= 6, 60, "all events")
         assert sorted(keys(found)) == events
         assert all(row.payload for row in found)
-        [warned] = journal.installer().inspect().warnings
-        assert "is compacted" in warned.what
+        assert (journal.installer().inspect().warnings, journal.installer().risks()) == ((), [])
+
+
+def test_deletions_beside_a_stream_without_images_are_a_risk(dynamodb: DynamodbServer) -> None:
+    with closing(UninstalledSubject(dynamodb, enables_stream=False)) as journal:
+        keys_only = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+        journal.client.update_table(TableName=journal.table.name, StreamSpecification=keys_only)
+        journal.commit(("p", 1), ("p", 2))
+        installer = journal.installer()
+        assert installer.risks() == []
+        journal.compact("p", 1)
+        assert [risk.name for risk in installer.risks()] == ["deleted-events"]
+        assert not installer.is_in_use()
+        journal.init_again()
+        assert installer.is_in_use()
 
 
 def test_compacted_events_after_empty_pages_are_published(
