@@ -55,7 +55,6 @@ _WRITERS_ROUNDS = 25
 _INSTALLS = {
     POSTGRES: {
         "trigger": {},
-        "`trigger: statement`": {"trigger": "statement"},
         "`wal`": {"ordering": "wal"},
     },
     MARIADB: {"trigger": {}, "`binlog`": {"ordering": "binlog"}},

@@ -28,7 +28,6 @@ _Installs = Mapping[str, Mapping[str, str]]
 _INSTALLS: Mapping[str, _Installs] = {
     POSTGRES: {
         "`outbox`": _OUTBOX,
-        "`outbox`, `trigger: statement`": {**_OUTBOX, "trigger": "statement"},
         "`columns`": {"install": "columns"},
         "`wal`": {"ordering": "wal"},
     },

@@ -22,7 +22,6 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     """
     from bridge.migrations.triggers import open_migrating_installer  # noqa: PLC0415 - slow
     from bridge.ops import install, install_remarks  # noqa: PLC0415 - slow
-    from bridge.ops.check.configuration import trigger_order_remark  # noqa: PLC0415 - slow
     from bridge.relay.risks import refuse_risks, risks_at_init  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
@@ -37,8 +36,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     click.echo(f"journal {name}: installed")
     where = install_remarks.placement(state.config.journals[name], installer)
     other = install_remarks.other_installation(state.config, name, installer)
-    order = trigger_order_remark(state.config, name)
-    for remark in filter(None, (left_out, unproven, unchecked, where, other, order)):
+    for remark in filter(None, (left_out, unproven, unchecked, where, other)):
         click.echo(f"journal {name}: {remark}")
 
 

@@ -107,8 +107,6 @@ def _violations(journal: Journal) -> Iterator[Violation]:
         yield from _message_problems(journal)
     if journal.outbox_retention_ms and journal.install != "outbox":
         yield ("outbox_retention_ms",), "needs install outbox: only that has a copy table"
-    if journal.trigger == "statement":
-        yield from _statement_trigger_problems(journal)
     if (journal.url is None) == (journal.url_file is None):
         given = "neither is given" if journal.url is None else "both are given"
         yield (), f"exactly one of url and url_file is needed, {given}"
@@ -124,14 +122,6 @@ def _violations(journal: Journal) -> Iterator[Violation]:
         yield key, problem
     else:
         yield from journal.backend.violations(journal)
-
-
-def _statement_trigger_problems(journal: Journal) -> Iterator[Violation]:
-    if journal.install != "outbox":
-        yield ("trigger",), "statement needs install outbox: remove it"
-    elif journal.effective_layout.tag_table is not None:
-        what = f"statement is not possible: {journal.layout} writes an event's tags after the event"
-        yield ("trigger",), f"{what}; use row"
 
 
 def _message_problems(journal: Journal) -> Iterator[Violation]:

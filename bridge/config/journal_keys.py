@@ -41,6 +41,7 @@ RiskName = Literal[
     "deleted-events",
     "unordered-backfill",
     "cascading-clean-up",
+    "insert-order",
 ]
 """The risks that bridge refuses, unless ``accept_risks`` names them."""
 
@@ -94,7 +95,7 @@ class JournalKeys(Section):
         layout: the table layout.
         install: how a commit order is added to the application's table. None for layout ``bridge``,
             and if nothing is added (``install: none``).
-        trigger: whether the outbox trigger runs once for each row, or for each statement.
+        trigger: the outbox trigger runs once for each row; there is no other value.
         columns: column names that override or complete the layout's.
         ordering: how new rows are found. ``auto`` picks the strongest that the database supports.
         start: whether rows from before the first start are published.
@@ -145,7 +146,7 @@ class JournalKeys(Section):
         "watermill",
     ]
     install: Install = None
-    trigger: Literal["row", "statement"] = "row"
+    trigger: Literal["row"] = "row"
     columns: Columns | None = None
     ordering: Literal[
         "auto",

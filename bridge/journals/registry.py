@@ -18,7 +18,7 @@ from bridge.journals.ports.backend import Factories, ReaderOptions, Target, Veri
 from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader
-from bridge.journals.ports.outbox import Outbox
+from bridge.journals.ports.outbox import KeyedOutbox, Outbox
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.factories import SqlFactories
@@ -156,7 +156,7 @@ def open_outbox(config: Config, name: str) -> Outbox | None:
     """Return the purger of a journal's outbox or retained WAL; None if nothing is to be purged."""
     factories, target = _resolve(config, name)
     outbox = factories.outbox(target)
-    if outbox is None or not trigger_numbers_events(config, name):
+    if not isinstance(outbox, KeyedOutbox) or not trigger_numbers_events(config, name):
         return outbox
     return RenumberedOutbox(outbox, lambda: renumbering_of(config, name))
 

@@ -10,7 +10,7 @@ from bridge.config import Config
 from bridge.errors import SetupError
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.ports.risks import Risk, SeesRisks
-from bridge.journals.registry import open_installer, open_outbox_table
+from bridge.journals.registry import open_installer, open_outbox_table, trigger_numbers_events
 
 __all__ = [
     "clean_up_risks",
@@ -27,7 +27,7 @@ def set_up_risks(config: Config, name: str) -> list[Risk]:
     """Return the unaccepted risks of a journal's ordering on its server and table."""
     installer = open_installer(config, name)
     found = installer.risks() if isinstance(installer, SeesRisks) else ()
-    return _unaccepted(config, name, found)
+    return _unaccepted(config, name, [*found, *_order_risks(config, name)])
 
 
 def clean_up_risks(config: Config, name: str) -> list[Risk]:
@@ -41,7 +41,12 @@ def clean_up_risks(config: Config, name: str) -> list[Risk]:
 def risks_at_init(config: Config, name: str) -> list[Risk]:
     """Return the risks that stop `bridge init`. A journal in use needs its upgrades and repairs."""
     installer = open_installer(config, name)
-    is_new = isinstance(installer, SeesRisks) and not installer.is_in_use()
+    if isinstance(installer, SeesRisks):
+        is_new = not installer.is_in_use()
+    else:
+        is_new = bool(_order_risks(config, name)) and not any(
+            description.endswith("bridge_outbox") for description in installer.objects()
+        )
     return [*(set_up_risks(config, name) if is_new else ()), *clean_up_risks(config, name)]
 
 
@@ -67,6 +72,24 @@ def hint_of(risks: Sequence[Risk]) -> str:
     remedies = "; and ".join(risk.remedy for risk in risks)
     names = ", ".join(dict.fromkeys(risk.name for risk in risks))
     return f"{remedies}. To go on all the same, add `accept_risks: [{names}]` to the journal"
+
+
+def _order_risks(config: Config, name: str) -> list[Risk]:
+    """Only PostgreSQL has triggers that run at the commit, and SQLite has one writer at a time."""
+    is_by_inserts = config.journals[name].backend.name == "mysql" and trigger_numbers_events(
+        config, name
+    )
+    if not (is_by_inserts and config.topics_of(name).compacted):
+        return []
+    what = (
+        "on MySQL and MariaDB the trigger orders a key's events by their inserts, not by their "
+        "commits, so a compacted topic can end on an older state"
+    )
+    remedy = (
+        "remove `topics.compacted`; or run `bridge uninstall` if the trigger exists, replace "
+        "`install` by `ordering: binlog`, and run `bridge init`"
+    )
+    return [Risk("insert-order", what, remedy)]
 
 
 def _unaccepted(config: Config, name: str, risks: Iterable[Risk]) -> list[Risk]:

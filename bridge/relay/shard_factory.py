@@ -442,6 +442,9 @@ class KafkaShardFactory:
             parks_separately=names.has_own_topic if by_type else None,
             resharding=None if self._step is None else self._step.change,
             routing=routing_of(self._config, self._journal),
+            # A resharding or a re-anchoring reads rows again.
+            writers_reuse_numbers=self._step is None
+            and _reads_own_numbers_once(self._config.journals[self._journal]),
         )
         if self._step is not None and self._step.marks_late:
             settings = replace(settings, on_inversion="late")
@@ -460,6 +463,13 @@ def _batch_limits(config: Config) -> BatchLimits:
     relay = config.relay
     return BatchLimits(
         relay.batch_max_records, relay.batch_max_bytes, relay.transaction_max_partitions
+    )
+
+
+def _reads_own_numbers_once(journal: Journal) -> bool:
+    """The scans of a store without a commit order overlap."""
+    return (
+        journal.capabilities.has_commit_order and journal.effective_layout.sequence_nr is not None
     )
 
 

@@ -57,9 +57,7 @@ CASES = [
     (LAYOUT, "layout: marten\n    columns: {tags_path: $.a}", ["tags_path", "tags_column"]),
     (LAYOUT, "layout: marten\n    columns: {tags_path: a.b}", ["tags_path", "valid JSON path"]),
     (LAYOUT, "layout: bridge\n    outbox_retention_ms: 5", ["outbox_retention_ms", "copy table"]),
-    (LAYOUT, "layout: bridge\n    trigger: statement", ["orders.trigger", "needs install outbox"]),
-    (LAYOUT, "layout: pekko-jdbc\n    trigger: statement", ["orders.trigger", "tags after"]),
-    (LAYOUT, "layout: marten\n    trigger: batch", ["orders.trigger", "statement"]),
+    (LAYOUT, "layout: marten\n    trigger: statement", ["orders.trigger", "row"]),
     (
         LAYOUT,
         "layout: actor-ts\n    durability: weak",
@@ -94,7 +92,6 @@ CASES = [
         "url: mysql://h/db\n    ordering: binlog\n    layout: cap\n    table: outbox_*",
         ["orders.table", "must name one table"],
     ),
-    (JOURNAL, "url: mysql://h/db\n    trigger: statement", ["orders.trigger", "not possible on"]),
     (JOURNAL, "url: mysql://h/db\n    schema: s", ["orders.schema", "no schemas"]),
     (
         JOURNAL,

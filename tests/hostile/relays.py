@@ -51,13 +51,13 @@ def write_config(
     """A configuration with one journal, `orders`, and the settings of `QUICK_RELAY`.
 
     Many tests write to an outbox table with random ids before `bridge init`, and check the order
-    themselves. So such a journal accepts that risk, unless it has `accept_risks` of its own.
+    themselves. So such a journal accepts those risks, unless it has `accept_risks`.
 
     Args:
         more: further keys of a section, by its name.
     """
     if journal.get("layout") not in ("bridge", "actor-ts"):
-        journal = {"accept_risks": ["unordered-backfill"], **journal}
+        journal = {"accept_risks": ["unordered-backfill", "insert-order"], **journal}
     config: dict[str, Any] = {
         "app": app,
         "kafka": {"bootstrap_servers": bootstrap_servers},

@@ -24,7 +24,7 @@ _MYSQL = [pytest.mark.stores]
         pytest.param("mysql", {}, marks=_MYSQL),
     ],
 )
-def test_a_replaced_row_is_reported_and_the_hint_publishes_it(
+def test_a_row_that_replace_writes_under_a_new_id_is_published(
     mysql_database, product, settings, tmp_path, kafka, app
 ):
     url = mysql_database(product, **READABLE_LOG, **settings)
@@ -37,15 +37,11 @@ def test_a_replaced_row_is_reported_and_the_hint_publishes_it(
     assert "warning" not in outbox.bridge.end_of_run("relay", "--until-caught-up").err
 
     outbox.sql(_REPLACE, topic=outbox.topic, body='{"n": 1}')
-    log = outbox.bridge.end_of_run("relay", "--until-caught-up").err
-    assert "as REPLACE logs it" in log
-    assert outbox.verified()["missing"] == 1
-
-    outbox.sql("DELETE FROM outbox")
-    outbox.add("a")
-    outbox.drain()
-    outbox.bridge.call(*re.search(r"`bridge (acknowledge \w+)`", log)[1].split())
-    assert outbox.consumed() == {"a": [0, 1]}
+    several = f"{_REPLACE}, (:topic, 'b', :body), (:topic, 'a', '{{\"n\": 3}}')"
+    outbox.sql(several, topic=outbox.topic, body='{"n": 2}')
+    assert "warning" not in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+    assert outbox.consumed() == {"a": [0, 1, 2, 3], "b": [2]}
+    assert outbox.verified()["compared"] == 2
     assert "LOSS" not in outbox.bridge.call("status")
 
 

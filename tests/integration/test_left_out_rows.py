@@ -80,7 +80,7 @@ def test_a_deleted_row_without_a_topic_is_parked_until_the_routing_decides(stage
     assert [json.loads(r.value)["n"] for r in stage.records() if r.topic == topic] == published
 
 
-def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
+def test_a_key_that_is_reused_after_its_copy_was_purged_is_parked(stage):
     stage.sql(
         "CREATE TABLE events (entity varchar(9), nr bigint, body text, at timestamp(3) NULL,"
         " PRIMARY KEY (entity, nr))"
@@ -95,10 +95,9 @@ def test_a_key_that_is_reused_after_its_copy_was_purged_is_named(stage):
     stage.sql("INSERT INTO events VALUES ('a', 1, :p, now())", p='{"n": 1}')
     assert _logged(stage, "keys_repeated") == []
     stage.sql("DELETE FROM events", "INSERT INTO events VALUES ('a', 1, :p, now())", p='{"n": 2}')
-    [line] = _logged(stage, "keys_repeated")
-    assert (line["rows"], line["first"]) == (1, ["a/1"])
+    assert _logged(stage, "keys_repeated") == []
     assert stage.values() == {"a": [1]}
-    assert _given_up(stage) == ["keys_repeated"]
+    assert "an earlier event has its sequence number" in stage.bridge.call("dlq", "list", "--json")
 
 
 @pytest.mark.parametrize("stage", ["mariadb"], indirect=True)

@@ -24,7 +24,6 @@ JOURNALS = {
     "trigger-store_partitions": {"log": False, "shape": "store", "partitioned": True},
 }
 _ONLY_POSTGRESQL = {
-    "trigger-statement": {"log": False, "trigger": "statement"},
     "trigger-columns": {"log": False, "shape": "store", "install": "columns"},
 }
 

@@ -54,7 +54,6 @@ class Backend:
         layouts: the supported values of ``layout``.
         side_tables: the supported keys among ``metadata_table`` and ``index_table``.
         has_fixed_metadata_table: its default name does not follow that of the journal's table.
-        triggers: the supported values of ``trigger``.
         extra: the extra of the distribution that installs the driver.
         drivers: returns the modules that must be importable before an adapter is created.
         url_rule: returns the problem of a URL, or None. It must not quote the URL's secrets.
@@ -72,7 +71,6 @@ class Backend:
     layouts: tuple[str, ...] = ("bridge",)
     side_tables: tuple[str, ...] = ()
     has_fixed_metadata_table: bool = False
-    triggers: tuple[str, ...] = ("row",)
     extra: str = ""
     drivers: Callable[[JournalKeys], Sequence[str]] = lambda _: ()
     url_rule: Callable[[str, "Backend"], str | None] = lambda *_: None
@@ -105,8 +103,6 @@ class Backend:
         if journal.layout not in self.layouts:
             possible = " or ".join(self.layouts)
             yield ("layout",), f"{journal.layout} is not read on {self.title}: use {possible}"
-        if journal.trigger not in self.triggers:
-            yield ("trigger",), f"{journal.trigger} is not possible on {self.title}: remove it"
         layout = journal.effective_layout
         for key in ("metadata_table", "index_table"):
             if getattr(journal, key) and (layout.is_own or key not in self.side_tables):

@@ -61,7 +61,6 @@ POSTGRES: Final = Backend(
     example_url="postgresql://user@host/database",
     orderings=("snapshot", "gaps", "wal", "counter"),
     layouts=("bridge", *sorted({"custom", *THIRD_PARTY_LAYOUTS} - _CASSANDRA_LAYOUTS)),
-    triggers=("row", "statement"),
     extra="postgres",
     drivers=lambda _: ["psycopg"],
     url_rule=_postgres_url_problem,

@@ -7,7 +7,7 @@ from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.batching import Batch, Batcher, BatchStep, EncodedBlock, EncodedRow
-from bridge.core.relay.dedupe import DedupeResult, DedupeWindow
+from bridge.core.relay.dedupe import REUSED_NUMBER, DedupeResult, DedupeWindow, RecentRows
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.parked_entities import ParkedEntities, ParkingEncoder
 from bridge.core.relay.settings import RelaySettings
@@ -39,6 +39,7 @@ class Accumulator(Generic[R]):
         self._settings = settings
         self._batcher: Batcher[R] = Batcher(settings.limits)
         self._dedupe = DedupeWindow(settings.max_heads)
+        self._recent = RecentRows(settings.max_heads)
         self._encoder = encoder
         self._parking: ParkedEntities[R] = ParkedEntities(settings, encoder)
         self._lost = _NOTHING_LOST
@@ -97,6 +98,7 @@ class Accumulator(Generic[R]):
         """
         self._batcher.clear()
         self._dedupe.clear()
+        self._recent.clear()
         self._parking.reset()
         self._tail = position
         self.halt = None
@@ -162,6 +164,7 @@ class Accumulator(Generic[R]):
     ) -> None:
         """Add one step for the regular rows at the block's start, and one for each other row."""
         regular = 0 if self._is_affected(block, page) else self._dedupe.observe_next(block.rows)
+        self._remember(block.rows[:regular])
         if regular == len(block.rows):
             steps.append(BatchStep(block, page.window, None))
             return
@@ -191,6 +194,8 @@ class Accumulator(Generic[R]):
             steps.append(BatchStep(row, page.window, None))
         elif (step := self._handle_irregular(row, result, page)) is not None:
             steps.append(step)
+        if row.source is not None:
+            self._remember([row.source])
 
     def release(self, request: ReleaseRequest, read: ParkedRead[R]) -> bool:
         """Queue a parked entity's events for release; return whether the request is complete.
@@ -223,11 +228,13 @@ class Accumulator(Generic[R]):
         self, row: EncodedRow[R], result: DedupeResult, page: PageRead[R]
     ) -> BatchStep[R] | None:
         if self._parking.holds(row) or result is DedupeResult.DUPLICATE:
-            self.duplicates_dropped += 1
-            if result is DedupeResult.DUPLICATE or self._settings.resharding is None:
-                # Otherwise a re-anchoring has merely read a parked event again.
-                self._repeated.append(RowKey(row.persistence_id, row.sequence_nr))
-            return None
+            if self._is_repeat(row):
+                self.duplicates_dropped += 1
+                if result is DedupeResult.DUPLICATE or self._settings.resharding is None:
+                    # Otherwise a re-anchoring has merely read a parked event again.
+                    self._repeated.append(RowKey(row.persistence_id, row.sequence_nr))
+                return None
+            return self._park_reused(row, page)
         entity = self._parking.blocking(row)
         if entity is not None and row.sequence_nr < entity.last and result is DedupeResult.NEXT:
             result = DedupeResult.UNKNOWN  # evicted from the dedupe window, but still parked
@@ -245,12 +252,31 @@ class Accumulator(Generic[R]):
             # It precedes all waiting events, so it need not wait.
             self.late += 1
             return BatchStep(self._encoder.mark_late(row), page.window, None)
-        if entity is None and self._settings.on_poison == "stop":
+        return self._park(row, page, ordered=ordered)
+
+    def _is_repeat(self, row: EncodedRow[R]) -> bool:
+        """Return whether a row with an earlier event's number is that event."""
+        if not self._settings.writers_reuse_numbers:
+            return True
+        return row.source is not None and row.source in self._recent
+
+    def _remember(self, rows: Sequence[JournalRow]) -> None:
+        if self._settings.writers_reuse_numbers:
+            self._recent.add(rows)
+
+    def _park_reused(self, row: EncodedRow[R], page: PageRead[R]) -> BatchStep[R] | None:
+        if row.problem is None and not row.records:
+            return BatchStep(row, page.window, None)  # it goes to no topic
+        problem = f"event {row.persistence_id!r}/{row.sequence_nr} cannot be sent: {REUSED_NUMBER}"
+        return self._park(row._replace(problem=row.problem or problem), page, ordered=False)
+
+    def _park(self, row: EncodedRow[R], page: PageRead[R], *, ordered: bool) -> BatchStep[R] | None:
+        if self._parking.blocking(row) is None and self._settings.on_poison == "stop":
             self.halt = self._unsendable(row.problem or "")
             return None
         head = self._dedupe.head(row.persistence_id)
         order_from = row.sequence_nr if ordered or head is None else head + 1
-        step = self._parking.park(row, max(order_from, lost + 1), page)
+        step = self._parking.park(row, max(order_from, self._lost_head(row) + 1), page)
         if isinstance(step.row, EncodedRow) and step.row.problem is not None:
             self.halt = self._unsendable(step.row.problem)
             return None

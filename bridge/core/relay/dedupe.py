@@ -3,14 +3,23 @@
 A row that fires its insert trigger twice must not be published twice. If a writer commits an
 entity's event n+1 before n, a downstream duplicate filter must not drop n. Both cases show as a
 sequence number at or below the entity's last one; only the numbers seen so far distinguish them.
+
+A number alone makes no duplicate, because an application may delete a stream and begin it again.
 """
 
 from collections.abc import Sequence
 from enum import Enum
+from operator import itemgetter
 
 from bridge.core.model.rows import JournalRow
 
-__all__ = ["DedupeResult", "DedupeWindow"]
+__all__ = ["REUSED_NUMBER", "DedupeResult", "DedupeWindow", "RecentRows"]
+
+REUSED_NUMBER = (
+    "an earlier event has its sequence number, and differs from it or is too old to compare. "
+    "Replay it if it is a new event, and discard it if its row was only inserted again"
+)
+"""The reason for parking such a row."""
 
 MAX_HOLES = 64
 """Missing sequence numbers remembered per entity; beyond this, its older numbers are forgotten.
@@ -93,6 +102,36 @@ class DedupeWindow:
         if len(self._young) >= self._max_entities:
             self._old, self._young = self._young, {}
         self._young[persistence_id] = run
+
+
+_content = itemgetter(slice(JournalRow._fields.index("place")))
+
+
+class RecentRows:
+    """Hashes of the last rows, to prove that a row equals an earlier one in all but its place.
+
+    Args:
+        max_rows: at least this many rows are remembered, and about twice as many at most.
+    """
+
+    def __init__(self, max_rows: int) -> None:
+        self._max_rows = max_rows
+        self._young: set[int] = set()
+        self._old: set[int] = set()
+
+    def __contains__(self, row: JournalRow) -> bool:
+        digest = hash(_content(row))
+        return digest in self._young or digest in self._old
+
+    def add(self, rows: Sequence[JournalRow]) -> None:
+        """Remember rows."""
+        if len(self._young) >= self._max_rows:
+            self._old, self._young = self._young, set()
+        self._young.update(map(hash, map(_content, rows)))
+
+    def clear(self) -> None:
+        """Forget everything: what was read but not committed must not count as published."""
+        self._young, self._old = set(), set()
 
 
 class _Run:

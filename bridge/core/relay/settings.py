@@ -34,6 +34,8 @@ class RelaySettings:
         routing: the configured routing, which is stored in the cursors.
         parks_separately: for journals whose tags are aggregate types: whether a type's events can
             wait while other events of the same id are published. That needs a topic of its own.
+        writers_reuse_numbers: the application gives the sequence numbers, and each row is read
+            once. So a row with an earlier event's number may be a new event.
     """
 
     app: str
@@ -59,6 +61,7 @@ class RelaySettings:
     retry: Backoff = field(default_factory=lambda: Backoff(100, 5_000))
     routing: Routing | None = None
     parks_separately: Callable[[str], bool] | None = None
+    writers_reuse_numbers: bool = False
 
 
 @dataclass(slots=True)

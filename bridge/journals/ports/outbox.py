@@ -10,12 +10,12 @@ however stale it is: a checkpoint never becomes false, and the deleting transact
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 
-__all__ = ["MAX_UNNUMBERED", "Outbox", "ParkedRange", "PurgeCheckpoint"]
+__all__ = ["MAX_UNNUMBERED", "KeyedOutbox", "Outbox", "ParkedRange", "PurgeCheckpoint"]
 
 MAX_UNNUMBERED = 50_000
 """Most events without sequence numbers that `init` copies under a lock: about a second."""
@@ -110,3 +110,11 @@ class Outbox(Protocol):
         """
 
     def close(self) -> None: ...
+
+
+@runtime_checkable
+class KeyedOutbox(Outbox, Protocol):
+    """An outbox whose trigger may keep a key for each row."""
+
+    def forget(self) -> bool:
+        """Delete keys of published rows that are gone; return whether there may be more."""

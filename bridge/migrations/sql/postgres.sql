@@ -15,3 +15,25 @@ FROM (SELECT DISTINCT ON (1) {event_key} AS event_key, ctid AS copy_at
       WHERE event_key IS NULL ORDER BY 1, ordering) AS keyed
 WHERE copied.ctid = keyed.copy_at AND keyed.event_key IS NOT NULL
   AND NOT EXISTS (SELECT FROM {read_table} AS other WHERE other.event_key = keyed.event_key)
+
+-- name: locate_saved_rows
+-- A statement trigger could not see a row's ctid. This finds the rows that it saved by their text, in
+-- one scan of the journal. Trimming ignores columns that were added since and are NULL.
+DO $bridge$
+BEGIN
+  IF EXISTS (SELECT FROM {read_table} WHERE {is_unlocated}) THEN
+    {settings}
+    WITH kept AS MATERIALIZED (
+      SELECT ctid AS kept_at, sha256(btrim({saved_bytes}, ',)')) AS digest
+      FROM {read_table} WHERE {is_unlocated}
+    )
+    UPDATE {read_table} AS saved
+    SET persistence_id = concat_ws(' ', {uncopied}, j.tableoid, j.ctid, j.xmin)
+    FROM kept JOIN {journal} AS j ON digest = sha256(btrim({row_bytes}, ',)'))
+    WHERE saved.ctid = kept_at;
+  END IF;
+END
+$bridge$
+
+-- name: is_unlocated
+starts_with(persistence_id, {uncopied}) AND split_part(persistence_id, ' ', 3) = '(0,0)'

@@ -11,7 +11,7 @@ from bridge.kafka.produce.choice import librdkafka_reason
 from bridge.ops.check.result import CheckResult, catch_errors
 from bridge.ops.check.schemas import check_folder
 
-__all__ = ["ABOUT", "check_configuration", "colliding_topics", "trigger_order_remark"]
+__all__ = ["ABOUT", "check_configuration", "colliding_topics"]
 
 ABOUT = "configuration"
 
@@ -33,9 +33,6 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
         yield CheckResult("ok", ABOUT, what)
         if journal.topics is not None:
             yield CheckResult("ok", ABOUT, f"journal {name}: {_topics(config.topics_of(name))}")
-        if remark := trigger_order_remark(config, name):
-            # No warning: nothing shows whether the writers lock first, so it could never end.
-            yield CheckResult("ok", ABOUT, f"journal {name}: {remark}")
         records = config.records_of(name)
         if records.description != "raw":
             yield CheckResult("ok", ABOUT, f"journal {name}: records in {records.description}")
@@ -43,22 +40,6 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
             yield from catch_errors(ABOUT, check_folder(records.schemas))
         yield from _check_map(config.topics_of(name), topic_names(config, name))
     yield CheckResult("ok", ABOUT, _topics(config.topics))
-
-
-def trigger_order_remark(config: Config, name: str) -> str | None:
-    """Return how a journal's trigger can leave a compacted key on an older state, if it can."""
-    journal = config.journals[name]
-    is_numbered_by_trigger = (
-        journal.install == "outbox" and not journal.effective_layout.sequence_nr
-    )
-    if not (is_numbered_by_trigger and config.topics_of(name).compacted):
-        return None
-    log = "wal" if "wal" in journal.backend.orderings else "binlog"
-    return (
-        "with the trigger, a key's order is that of the inserts, not of the commits, so a "
-        "compacted topic can end on an older state. Lock the entity before you insert its event "
-        f"(an ORM may flush the insert first), or read the log with `ordering: {log}`"
-    )
 
 
 def _publisher(config: Config) -> Iterator[CheckResult]:

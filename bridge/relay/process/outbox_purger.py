@@ -11,13 +11,14 @@ released.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol, runtime_checkable
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.parking import ParkedEntity
 from bridge.errors import BridgeError
-from bridge.journals.ports.outbox import Outbox
+from bridge.journals.ports.outbox import KeyedOutbox, Outbox
 from bridge.journals.ports.seal import SealedError
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked
@@ -37,6 +38,9 @@ HELD_MS = 2_000.0
 
 URGENT_MS = 1_000.0
 """The pause between two rounds while it is."""
+
+FORGET_PAUSE = 100
+"""The pause after a search for keys to forget, as a multiple of its duration."""
 
 
 @runtime_checkable
@@ -101,7 +105,7 @@ class OutboxPurger(PurgerThread):
         self._outbox: Outbox | None = None
         self._published = published
         self._pause_ms = PERIOD_MS
-        self._due_ms = 0.0
+        self._due_ms = self._forget_ms = 0.0
         self._is_urgent = self._is_retry = False
 
     def finish(self) -> None:
@@ -144,6 +148,7 @@ class OutboxPurger(PurgerThread):
 
     def _round(self, outbox: Outbox) -> None:
         if (checkpoint := outbox.checkpoint()) is None:
+            self._forget(outbox)  # the application may delete rows at any time
             self._is_retry = False
             return
         try:
@@ -160,7 +165,8 @@ class OutboxPurger(PurgerThread):
                 raise
             self._drop()
             return
-        self._purge(outbox)
+        self._repeat(outbox.purge)
+        self._forget(outbox)
         self._is_retry = False
 
     def _is_outdated(self, cursor: Cursor) -> bool:
@@ -180,10 +186,24 @@ class OutboxPurger(PurgerThread):
         if outbox is not None:
             outbox.close()
 
-    def _purge(self, outbox: Outbox) -> None:
+    def _forget(self, outbox: Outbox) -> None:
+        clock_ms = self._runtime.clock_ms
+
+        def timed(keyed: KeyedOutbox) -> bool:
+            began_ms = clock_ms()
+            try:
+                return keyed.forget()
+            finally:
+                self._forget_ms = clock_ms() + (clock_ms() - began_ms) * FORGET_PAUSE
+
+        if isinstance(outbox, KeyedOutbox) and clock_ms() >= self._forget_ms:
+            self._repeat(partial(timed, outbox))
+
+    def _repeat(self, step: Callable[[], bool]) -> None:
+        """Run a step until it returns False."""
         while self._leads and not self._stopping:
             began_ms = self._runtime.clock_ms()
-            if not outbox.purge():
+            if not step():
                 return
             # Leave half of the time to others: SQLite's writers, or the server's disk.
             self._runtime.pause(self._runtime.clock_ms() - began_ms)

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from bridge.core.model.rows import RowKey
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.effects import (
     Publish,
     ReadPage,
@@ -96,3 +96,18 @@ def test_on_poison_stop_stops_the_relay_after_the_earlier_rows() -> None:
     assert harness.sent == ["e/1", "e/2"]
     assert harness.machine.cursor is not None
     assert harness.machine.cursor.position == at(2)
+
+
+def test_a_row_with_a_known_number_is_parked_unless_it_is_known_to_be_equal() -> None:
+    def stored(place: int, pid: str, payload: bytes):
+        source = JournalRow(pid, 1, payload, (), 0, None, None, (), (place,))
+        return row(place, pid=pid, nr=1)._replace(source=source)
+
+    harness = Harness(writers_reuse_numbers=True).start(committed(0), recent=[RowKey("old", 1)])
+    rows = [stored(1, "e", b"1"), stored(2, "e", b"1"), stored(3, "e", b"2"), stored(4, "e", b"3")]
+    harness.read(page(*rows, stored(5, "old", b"1")))
+    harness.expect(ReadPage)
+    harness.publish()
+    harness.publish()
+    assert harness.sent == ["e/1", "dlq e/1", "dlq e/1", "dlq old/1"]
+    assert harness.machine.accumulator.duplicates_dropped == 1

@@ -32,6 +32,7 @@ from bridge.journals.mysql.db.session import LockWaitError, MysqlSession, connec
 from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.mysql.db.variants import variant, variant_key
 from bridge.journals.ports.outbox_table import Marks
 from bridge.journals.ports.risks import Risk
 from bridge.journals.shared.factories import SqlTarget
@@ -276,6 +277,7 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
             "primary_key": ", ".join(primary),
             "key": row.listed_key,
             "event_key": row.event_key,
+            "variant_key": variant_key(row.event_key, variant(self._table.layout, row)),
             "repeat_key": load("trigger", "repeat_key").format(key=row.event_key),
             "event_id": row.event_id,
             "id": row.persistence_id,

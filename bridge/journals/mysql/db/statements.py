@@ -11,6 +11,7 @@ from bridge.journals.mysql.db.column_sql import (
     stand_in,
 )
 from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.mysql.db.variants import variant, variant_key
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.rows.typed_ids import integer_id, uuid_bytes
 from bridge.layouts import Layout, reference
@@ -168,6 +169,8 @@ def _sources(
     unsent = f"{row.is_event} AND NOT {row.is_sent}" if layout.sent else row.is_event
     journal = select(row.is_event if layout.sequence_nr else "FALSE")
     key = f"{row.listed_key} COLLATE {collation}" if table.is_outbox_from_log else row.event_key
+    own_variant = variant(layout, row)
+    variants = {"variant": own_variant, "variant_key": variant_key(key, own_variant)}
     if keyed:
         app, reader = table.reader or ("", "")
         join = load("backfill", "join_before" if table.reader else "join_keys")
@@ -175,11 +178,14 @@ def _sources(
         numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), known)
         # A log's list decides alone, and it can have rows that are marked as sent.
         wanted = row.is_event if table.reader else unsent
-        journal = select(wanted, join.format(key=key, app=app, reader=reader), **numbers)
+        journal = select(
+            wanted, join.format(key=key, app=app, reader=reader, **variants), **numbers
+        )
     moment = row.column(layout.id) if layout.id else columns["moment"]
     rising = found.get(layout.id or "")
     age = moment if rising and rising.kind in INTEGER_TYPES else columns["moment"]
     more = {"event_key": key, "event_id": row.event_id, "moment": moment, "age": age}
+    more |= variants if table.has_keys else {}
     return {
         "journal": journal,
         "marked": select("TRUE"),

@@ -239,7 +239,7 @@ class MysqlDatabase:
         if self._table.has_keys:  # the trigger finds repeats, and gives each copy a new number
             return None
         live = self._live()
-        return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql))
+        return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql, self._table.layout))
 
     def without_repeats(self, page: Page) -> Page:
         """Replace the rows that stand for repeated rows by the keys of the earlier events."""

@@ -16,11 +16,14 @@ from bridge.drivers.session_settings import STAY_OPEN
 from bridge.journals.mysql.db.purged_numbers import add_purged_numbers
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState, parse_released
-from bridge.journals.mysql.db.statements import MysqlStatements
-from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.db.state import MysqlState, parse_released, read_state
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import OUTBOX, MysqlTable, quoted
+from bridge.journals.mysql.polling.gone_rows import GoneRows
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
+from bridge.journals.shared.trigger.purged_keys import EventDigest, digested_names, digests_in
+from bridge.layouts import Layout
 
 __all__ = ["MysqlOutbox", "MysqlPurgedEvents"]
 
@@ -34,6 +37,7 @@ _Scan = PurgeScan[GapsPosition, int]
 class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
     """The `Outbox` of one reader, on the primary."""
 
+    _state: MysqlState
     _beginning = 0
 
     def __init__(self, target: SqlTarget[MysqlTable], kept: int = 0) -> None:
@@ -45,6 +49,18 @@ class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
         session = self._connected()
         session.rows(f"SET SESSION wait_timeout = {_FROZEN_S}")
         more = self._purge_page(session)
+        session.rows(STAY_OPEN)
+        return more
+
+    def forget(self) -> bool:
+        if not self._table.is_unnumbered:
+            return False
+        session = self._connected()
+        checkpoints = self._state.all_checkpoints(session)
+        if not checkpoints or not all(checkpoint.released for checkpoint in checkpoints):
+            return False  # a backfill detects its deleted rows by their keys
+        session.rows(f"SET SESSION wait_timeout = {_FROZEN_S}")
+        more = GoneRows(session, self._table, self._state).forget()
         session.rows(STAY_OPEN)
         return more
 
@@ -73,6 +89,10 @@ class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
         if self._table.layout.tag_table:
             tags = [tag for (tag,) in self._run(session, "tags_of", ids=ids)]
             self._run(session, "delete_tags", ids=json.dumps(tags))
+        if self._table.layout.sequence_nr:
+            statement = self._sql.get("outbox", "digests_by_id", digest=_digest(self._table.layout))
+            found = session.rows(statement, {"ids": ids})
+            self._keep_digests(session, list(map(EventDigest._make, found)))
         self._run(session, "delete", ids=ids)
         self._keep_keys(session, list(rows.values()))
 
@@ -124,11 +144,18 @@ def _runs(events: Iterable[RowKey]) -> Iterator[tuple[str, int, int]]:
         yield run
 
 
+def _digest(layout: Layout) -> str:
+    part = load("trigger", "variant_part")
+    digests = (part.format(value=quoted(name)) for name in digested_names(layout))
+    return load("outbox", "digest").format(digests=", ".join(digests))
+
+
 class MysqlPurgedEvents:
     """Implements :class:`bridge.journals.shared.trigger.duplicate_filter.PurgedEvents`."""
 
-    def __init__(self, session: MysqlSession, statements: MysqlStatements) -> None:
+    def __init__(self, session: MysqlSession, statements: MysqlStatements, layout: Layout) -> None:
         self._session = session
+        self._digests = statements.get("outbox", "digests", digest=_digest(layout))
         self._up_to = statements.get("outbox", "purged_up_to")
         self._among = statements.get("outbox", "purged_among")
 
@@ -139,3 +166,13 @@ class MysqlPurgedEvents:
     def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         found = self._session.rows(self._among, {"events": json.dumps(list(events))})
         return [RowKey(pid, int(nr)) for pid, nr in found]
+
+    def digests(self, events: Collection[RowKey]) -> Sequence[EventDigest]:
+        found = self._session.rows(self._digests, {"events": json.dumps(list(events))})
+        return list(map(EventDigest._make, found))
+
+    def last_purged(self) -> Sequence[EventDigest]:
+        return digests_in(read_state(self._session, "", OUTBOX))
+
+    def moves_rows(self) -> bool:
+        return False  # an UPDATE fires no insert trigger

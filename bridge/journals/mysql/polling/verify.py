@@ -139,6 +139,7 @@ class MysqlSource(SqlSource):
             "copied_tag_bytes": text(self._sql.fill("{copied_tags}")),
             "type_bytes": text("event_type"),
             "digest": "NULL" if max_payload_bytes is None else digest,
+            "variant_key": "source.variant_key" if self._table.has_keys else "NULL",
             "keys_table": KEYS_TABLE if self._table.has_keys else self._sql.get(_FILE, "no_keys"),
             "native_id": self._id_as_in_journal(),
         }

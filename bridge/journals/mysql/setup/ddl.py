@@ -171,8 +171,8 @@ class Ddl:
         journals = [(quoted(name), "SELECT, TRIGGER") for name in table.triggers.values()]
         outbox = (quoted(table.read_table), "SELECT, DELETE")
         tags = [(quoted(TAGS_TABLE), "SELECT, DELETE")] if table.layout.tag_table else []
-        keys = [(quoted(KEYS_TABLE), "SELECT")] if table.has_keys else []
-        purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE")
+        keys = [(quoted(KEYS_TABLE), "SELECT, DELETE")] if table.has_keys else []
+        purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE" + ", DELETE" * table.is_unnumbered)
         return [*journals, *tags, *keys, outbox, purged, state, *clean_up]
 
     def _own(self, name: str) -> MysqlStep:

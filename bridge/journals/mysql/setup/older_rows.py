@@ -78,9 +78,11 @@ def list_older_rows(
     with connect(url, "listing the backfill") as snapshot:
         warn_of_unknown_order(snapshot, table, sql, wanted)
         for block in snapshot.blocks(
-            sql.get("install", "keys_in_order", wanted=wanted), _BLOCK_ROWS
+            sql.get("install", "variants_in_order", wanted=wanted), _BLOCK_ROWS
         ):
-            values = ", ".join(f"({next(numbers)}, x'{key.hex()}')" for (key,) in block)
+            values = ", ".join(
+                f"({next(numbers)}, x'{key.hex()}', x'{variant.hex()}')" for key, variant in block
+            )
             session.rows(load("install", "add_keys").format(values=values))
     session.rows(load("state", "forget"), {"app": "", "journal": table.table, "key": UNLISTED})
 

@@ -9,6 +9,7 @@ from bridge.journals.mysql.db.catalog import MysqlColumn
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal, tagged_event
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTable, quoted
+from bridge.journals.mysql.db.variants import variant, variant_key
 from bridge.journals.shared.rows.mapper import PROBLEM_PREFIX
 from bridge.layouts import Layout
 
@@ -102,6 +103,9 @@ def _copy(layout: Layout, row: RowExpressions, collation: str, on_repeat: str) -
         keep_both=_keep(row.id_text, row.payload),
         number=row.number,
         on_repeat=on_repeat,
+        is_equal=_is_equal(layout, row),
+        variant=variant(layout, row),
+        variant_key=variant_key("bridge_key", "bridge_variant"),
         payload=row.payload,
         persistence_id=row.persistence_id,
         stand_in_id=row.stand_in_id,
@@ -109,10 +113,18 @@ def _copy(layout: Layout, row: RowExpressions, collation: str, on_repeat: str) -
     )
 
 
+def _is_equal(layout: Layout, row: RowExpressions) -> str:
+    """Return the condition that a copy is one of the new row."""
+    values = {"payload": row.payload, "event_type": row.text(layout.event_type)}
+    values |= {"metadata": row.metadata}
+    values |= {"tags": row.tags} if layout.tag_column else {}
+    values |= {"`timestamp`": row.event_time} if layout.timestamp else {}
+    return " AND ".join(_sql("is_equal", column=name, value=sql) for name, sql in values.items())
+
+
 def _note_repeat(row: RowExpressions) -> str:
     return _sql(
         "note_repeat",
-        event_key=row.event_key,
         keep_both=_keep(row.id_text, row.payload),
         persistence_id=row.persistence_id,
         reason=literal(_REPEAT_REASON),

@@ -143,6 +143,8 @@ def copying(
     found = [sql.get("install", "empty_table", table=name) for name in own_tables if is_new]
     if is_new:
         found.append(load("install", "forget_listing").format(table=literal(table.table)))
+    if table.has_keys and (had := columns(session, KEYS_TABLE)) and "variant" not in had:
+        found.append(load("install", "add_variants"))
     if is_new and table.has_keys and _only_lists(session, table, sql, options):
         return [*found, *reserving(table)]
     known = load("install", "last_known") if table.has_keys else "0"
@@ -157,7 +159,8 @@ def copying(
         wanted = "TRUE" if is_new else load("install", "is_unknown")
         _require_copyable(session, table, sql, wanted)
         names = ["copy_waiting", *(["add_keys_of_waiting"] if table.has_keys else [])]
-        copies = [sql.get("install", name, wanted=wanted) for name in names]
+        variant = "variant" if table.has_keys else "event_key"
+        copies = [sql.get("install", name, wanted=wanted, variant=variant) for name in names]
         found += ["SET autocommit = 0", *copies, "SET autocommit = 1"]  # BEGIN would unlock
     if is_new:
         found.append(load("install", "record_copied").format(table=literal(table.table)))

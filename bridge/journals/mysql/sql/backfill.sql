@@ -20,7 +20,8 @@ EXISTS (SELECT 1 FROM bridge_before AS earlier
 
 -- name: join_keys
 -- These two give rows without sequence numbers the numbers under which they are listed.
-STRAIGHT_JOIN bridge_keys AS known ON known.event_key = {key}
+LEFT JOIN bridge_keys AS further ON further.event_key = {variant_key}
+STRAIGHT_JOIN bridge_keys AS known ON known.event_key = COALESCE(further.event_key, {key})
 
 -- name: join_before
 STRAIGHT_JOIN bridge_before AS known

@@ -41,10 +41,13 @@ CREATE TABLE IF NOT EXISTS bridge_tags (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_keys
--- The sequence number assigned to each event of a journal that has none.
+-- The sequence number assigned to each event of a journal that has none. `variant` is a digest of its
+-- topic, type and headers. An event that differs from the first of its key only in those has a
+-- `variant_key`.
 CREATE TABLE IF NOT EXISTS bridge_keys (
   number    BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
   event_key BINARY(16),
+  variant   BINARY(4),
   UNIQUE KEY bridge_keys_event (event_key)
 ) ENGINE = InnoDB
 

@@ -44,7 +44,7 @@ INSERT INTO bridge_outbox
   (ordering, sequence_nr, persistence_id, payload, tags, `timestamp`, event_type, metadata)
 SELECT @bridge_last + ROW_NUMBER() OVER in_order, @bridge_last + ROW_NUMBER() OVER in_order,
        persistence_id, payload, tags, `timestamp`, event_type, metadata
-FROM {waiting} AS waiting WHERE {wanted} WINDOW in_order AS (ORDER BY moment, event_key)
+FROM {waiting} AS waiting WHERE {wanted} WINDOW in_order AS (ORDER BY moment, event_key, {variant})
 
 -- name: record_copied
 -- Runs under the journal's lock, so every event with a higher number is committed later.
@@ -52,23 +52,37 @@ REPLACE INTO bridge_state (app, journal, `key`, value)
 SELECT '', {table}, 'copied_by_init', COALESCE(MAX(sequence_nr), 0) FROM bridge_outbox
 
 -- name: add_keys_of_waiting
--- Of two rows with the same key, the second is stored without a key, so its number stays reserved.
-INSERT INTO bridge_keys (number, event_key)
-SELECT @bridge_last + ROW_NUMBER() OVER (ORDER BY moment, event_key),
-       IF(ROW_NUMBER() OVER (PARTITION BY event_key ORDER BY moment) = 1, event_key, NULL)
+-- Of two rows with the same key and variant, the second is stored without a key, so its number stays
+-- reserved.
+INSERT INTO bridge_keys (number, event_key, variant)
+SELECT @bridge_last + ROW_NUMBER() OVER (ORDER BY moment, event_key, variant),
+       CASE WHEN ROW_NUMBER() OVER (PARTITION BY event_key ORDER BY moment, variant) = 1 THEN event_key
+            WHEN ROW_NUMBER() OVER (PARTITION BY event_key, variant ORDER BY moment) = 1
+            THEN variant_key END, variant
 FROM {waiting} AS waiting WHERE {wanted}
+
+-- name: add_variants
+ALTER TABLE bridge_keys ADD variant BINARY(4)
 
 -- name: count_waiting
 SELECT COUNT(*) FROM (SELECT 1 FROM {waiting} AS waiting WHERE {wanted} LIMIT %(limit)s) AS found
 
 -- name: without_order
--- Finds an entity with two events whose order cannot be determined.
+-- Finds an entity with two events whose order cannot be determined. One event's rows need none.
 SELECT persistence_id FROM {waiting} AS waiting WHERE {wanted}
-GROUP BY persistence_id, moment HAVING COUNT(*) > 1 LIMIT 1
+GROUP BY persistence_id, moment
+HAVING COUNT(*) > 1 AND (COUNT(DISTINCT event_key) <> 1 OR COUNT(event_key) < COUNT(*)) LIMIT 1
 
 -- name: keys_in_order
 SELECT event_key FROM {waiting} AS waiting WHERE {wanted}
 GROUP BY event_key ORDER BY MIN(moment), MIN(row_key)
+
+-- name: variants_in_order
+SELECT IF(ROW_NUMBER() OVER (PARTITION BY event_key ORDER BY moment, variant) = 1,
+          event_key, variant_key), variant
+FROM (SELECT event_key, variant, variant_key, MIN(moment) AS moment, MIN(row_key) AS row_key
+      FROM {waiting} AS waiting WHERE {wanted} GROUP BY event_key, variant, variant_key) AS events
+ORDER BY moment, row_key
 
 -- name: has_unidentified
 SELECT EXISTS (SELECT 1 FROM {waiting} AS waiting WHERE event_key IS NULL)
@@ -78,7 +92,7 @@ SELECT COALESCE(MAX(number), 0) FROM bridge_keys WHERE number < %(reserved)s
 
 -- name: add_keys
 -- The trigger has listed a key first if its event was inserted again meanwhile.
-INSERT IGNORE INTO bridge_keys (number, event_key) VALUES {values}
+INSERT IGNORE INTO bridge_keys (number, event_key, variant) VALUES {values}
 
 -- name: forget_listing
 DELETE FROM bridge_state WHERE app = '' AND journal = {table}

@@ -79,12 +79,14 @@ SELECT {primary_key}, copied.ordering, {key}, CONVERT(LEFT({event_id}, 100) USIN
           AND (known.number > %(unchecked)s OR CONVERT({event_id} USING utf8mb4) REGEXP %(uuid)s),
           known.number, NULL)
 FROM {journal_table} AS raw
-LEFT JOIN bridge_keys AS known ON known.event_key = {event_key}
+LEFT JOIN bridge_keys AS further ON further.event_key = {variant_key}
+LEFT JOIN bridge_keys AS known ON known.event_key = COALESCE(further.event_key, {event_key})
 LEFT JOIN bridge_outbox AS copied ON copied.ordering = known.number
 WHERE {is_event} AND {is_old} LIMIT %(limit)s
 
 -- name: copied_number
-(SELECT known.number FROM bridge_keys AS known WHERE known.event_key = {event_key} LIMIT 1)
+COALESCE((SELECT known.number FROM bridge_keys AS known WHERE known.event_key = {variant_key} LIMIT 1),
+         (SELECT known.number FROM bridge_keys AS known WHERE known.event_key = {event_key} LIMIT 1))
 
 -- name: backfill_number
 (SELECT noted.sequence_nr FROM bridge_before AS noted

@@ -55,7 +55,7 @@ IF {is_event} THEN
       DECLARE EXIT HANDLER FOR 1062
         IF NOT EXISTS (SELECT 1 FROM bridge_outbox
                        WHERE persistence_id = {id_text} COLLATE {collation} AND sequence_nr = {number}
-                         AND payload <=> CONVERT({payload} USING binary) LOCK IN SHARE MODE) THEN
+                         AND {is_equal} LOCK IN SHARE MODE) THEN
           INSERT INTO bridge_outbox ({columns})
           VALUES (REPLACE({content_id}, ':', ':duplicate '), {number}, NULL, {content})
           ON DUPLICATE KEY UPDATE sequence_nr = bridge_outbox.sequence_nr;
@@ -68,11 +68,28 @@ IF {is_event} THEN
     END IF;
   END IF
 
+-- name: is_equal
+CONVERT({column} USING binary) <=> CONVERT({value} USING binary)
+
 -- name: copy_identified
--- `bridge_keys` gives each event its number once, and remembers it after the copy is purged.
+-- `bridge_keys` gives each event its number once, and remembers it until its row is gone. A row with a
+-- known key, but another topic, type or headers, is another event. The failed insert has locked the row
+-- that is read then.
 IF {is_event} THEN BEGIN
+    DECLARE bridge_key BINARY(16) DEFAULT {event_key};
+    DECLARE bridge_variant BINARY(4) DEFAULT {variant};
     DECLARE EXIT HANDLER FOR 1062 {on_repeat};
-    INSERT INTO bridge_keys (event_key) VALUES ({event_key});
+    BEGIN
+      DECLARE EXIT HANDLER FOR 1062
+        IF EXISTS (SELECT 1 FROM bridge_keys
+                   WHERE event_key = bridge_key AND variant <> bridge_variant LOCK IN SHARE MODE) THEN
+          SET bridge_key = {variant_key};
+          INSERT INTO bridge_keys (event_key) VALUES (bridge_key);
+        ELSE
+          RESIGNAL;
+        END IF;
+      INSERT INTO bridge_keys (event_key, variant) VALUES (bridge_key, bridge_variant);
+    END;
     BEGIN
       DECLARE EXIT HANDLER FOR 1062 {keep_both};
       INSERT INTO bridge_outbox (ordering, {columns})
@@ -85,7 +102,7 @@ IF {is_event} THEN BEGIN
 -- The row may be a new event whose id was used before. The clean-up keeps it for its repeat key,
 -- and relays report the outbox row, which holds the key and the persistence id.
 BEGIN
-      DECLARE bridge_repeated BINARY(16) DEFAULT {event_key};
+      DECLARE bridge_repeated BINARY(16) DEFAULT bridge_key;
       DECLARE EXIT HANDLER FOR 1062 {keep_both};
       BEGIN
         DECLARE EXIT HANDLER FOR 1062 INSERT INTO bridge_keys (event_key) VALUES (NULL);
@@ -100,6 +117,16 @@ BEGIN
 -- Records that a key was repeated. It sorts just before the key, into the gap that the failed insert
 -- has locked, so it waits for no writer of another event.
 CONCAT(LEFT({key}, 12), x'00000000')
+
+-- name: variant
+UNHEX(LEFT(SHA2(CONCAT_WS('/', {digests}), 256), 8))
+
+-- name: variant_part
+COALESCE(SHA2({value}, 256), '')
+
+-- name: variant_key
+-- It shares the first 12 bytes with the key, and so its `repeat_key`.
+CONCAT(LEFT({key}, 12), {variant})
 
 -- name: copy_unnumbered
 IF {is_event} THEN

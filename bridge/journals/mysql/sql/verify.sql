@@ -40,10 +40,11 @@ ORDER BY journal.paged_id, journal.sequence_nr
 SELECT {exact_id}, known.number, journal.tags, copied.ordering, known.number, 0,
        copied.ordering IS NULL AND known.number > {reserved}, journal.digest, journal.event_type, journal.time_ms,
        journal.event_key IS NULL
-FROM (SELECT persistence_id, event_key, {tag_bytes} AS tags, {digest} AS digest,
+FROM (SELECT persistence_id, event_key, {variant_key} AS variant_key, {tag_bytes} AS tags, {digest} AS digest,
              {type_bytes} AS event_type, {time} AS time_ms
       FROM {waiting} AS source WHERE {chosen_rows}) AS journal
-LEFT JOIN {keys_table} AS known ON known.event_key = journal.event_key
+LEFT JOIN {keys_table} AS further ON further.event_key = journal.variant_key
+LEFT JOIN {keys_table} AS known ON known.event_key = COALESCE(further.event_key, journal.event_key)
 LEFT JOIN {read_table} AS copied
   ON copied.persistence_id = {exact_id} AND copied.sequence_nr = known.number
 
@@ -55,7 +56,8 @@ LEFT JOIN {read_table} AS copied
 SELECT {read_id}, sequence_nr, {copied_tag_bytes}, ordering, NULL, 1, 0, NULL, NULL, NULL
 FROM {read_table}
 LEFT JOIN (SELECT DISTINCT known.number FROM {waiting} AS source
-           JOIN {keys_table} AS known ON known.event_key = source.event_key
+           LEFT JOIN {keys_table} AS further ON further.event_key = {variant_key}
+           JOIN {keys_table} AS known ON known.event_key = COALESCE(further.event_key, source.event_key)
            WHERE {chosen_rows}) AS kept ON kept.number = ordering
 WHERE ordering > 0 AND kept.number IS NULL AND {chosen}
 

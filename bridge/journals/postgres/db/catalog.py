@@ -18,6 +18,7 @@ __all__ = [
     "Schema",
     "Trigger",
     "columns",
+    "has_indirect_writers",
     "has_parsers",
     "indexes",
     "may_create_schema",
@@ -28,7 +29,6 @@ __all__ = [
     "query",
     "relation",
     "relation_oids",
-    "row_routes",
     "schema",
     "sequence",
     "triggers",
@@ -101,7 +101,6 @@ class Trigger:
     function_schema: str
     security_definer: bool
     for_each_row: bool
-    after_insert: bool
 
 
 @dataclass(frozen=True)
@@ -168,9 +167,9 @@ def triggers(conn: Connection, oids: Sequence[int]) -> list[Trigger]:
     return query(conn, Trigger, "triggers", oids=list(oids))
 
 
-def row_routes(conn: Connection, oid: int) -> list[str]:
-    """Describe how rows can get past a table's statement triggers, such as "is partitioned"."""
-    return [route for (route,) in conn.execute(load("catalog")["row_routes"], {"oid": oid})]
+def has_indirect_writers(conn: Connection, oid: int) -> bool:
+    """Return whether a table can get rows through a parent or from a subscription."""
+    return bool(conn.execute(load("catalog")["indirect_writers"], {"oid": oid}).fetchall())
 
 
 def indexes(conn: Connection, oid: int) -> list[Index]:

@@ -33,6 +33,7 @@ from bridge.journals.postgres.db.table_expressions import (
     invalid_text,
     is_event,
     is_sent,
+    known_key,
     stored_bytes,
     with_parameters,
 )
@@ -271,7 +272,7 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
         table = self._table
         columns = event_columns(table, "raw")
         of_row = {
-            "event_key": columns["event_key"],
+            "event_key": known_key(table, columns["event_key"]),
             "key": f"encode({columns['event_key']}, 'hex')",
             "event_id": f"coalesce({event_id_text(table, 'raw') or 'NULL'}, '')",
             "id": columns["persistence_id"],

@@ -12,6 +12,7 @@ from bridge.layouts import LAYOUTS, Layout, is_outbox_from_log
 __all__ = [
     "BEFORE_TABLE",
     "COLUMNS_INDEX",
+    "COMMIT_TRIGGER",
     "FUNCTIONS",
     "INSERT_TRIGGER",
     "PURGED_TABLE",
@@ -21,12 +22,10 @@ __all__ = [
     "JournalTable",
     "MemberGroup",
     "Relation",
-    "TriggerLevel",
     "require_valid",
 ]
 
 Install = Literal["outbox", "columns"]
-TriggerLevel = Literal["row", "statement"]
 
 STATE_TABLE = "bridge_state"
 BEFORE_TABLE = "bridge_before"
@@ -35,6 +34,8 @@ PURGED_TABLE = "bridge_purged"
 """The events whose outbox rows were purged."""
 INSERT_TRIGGER = {"outbox": "bridge_outbox_copy", "columns": "zzzz_bridge_columns"}
 """The insert trigger's name. Triggers fire in name order, and that of `columns` must be last."""
+COMMIT_TRIGGER = "bridge_outbox_commit"
+"""The trigger on the copy table that orders events without sequence numbers by their commits."""
 UPDATE_TRIGGER = "zzzz_bridge_moving"
 """The trigger of `columns` that detects a row moving between partitions."""
 FUNCTIONS: Mapping[Install | None, Mapping[str, str]] = {
@@ -82,7 +83,6 @@ class JournalTable:
         message_prefix: events are logical decoding messages, and there is no table.
         groups: the tables that fit the layout, if the names above are patterns. Only the database
             knows them.
-        trigger: the outbox trigger that `bridge init` creates. Readers accept either.
         delete_after_ms: the age at which the relay deletes published rows; None: it deletes none.
 
     Raises:
@@ -99,7 +99,6 @@ class JournalTable:
     own_schema: str | None = None
     message_prefix: str | None = None
     groups: tuple[MemberGroup, ...] = ()
-    trigger: TriggerLevel = "row"
     delete_after_ms: int | None = None
 
     def __post_init__(self) -> None:

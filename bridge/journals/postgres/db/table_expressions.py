@@ -32,14 +32,18 @@ __all__ = [
     "is_event",
     "is_sent",
     "journal_source",
+    "key_stem",
+    "known_key",
     "known_keys",
     "logged_source",
     "marked_source",
     "read_source",
     "row_age",
     "sent_source",
+    "stem_range",
     "stored_bytes",
     "stored_source",
+    "trigger_key",
     "usable_id",
     "with_parameters",
 ]
@@ -70,7 +74,10 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
         )
     if table.layout.sequence_nr is None:
         source = stored_source(table).as_string(None)
-        return sql.SQL(_fill("numbered_source", source=source, purged=_purged(table)))
+        key = known_key(table, "unnumbered.event_key")
+        return sql.SQL(
+            _fill("numbered_source", source=source, purged=_purged(table), known_key=key)
+        )
     further = {column: column for column in more}
     if table.install == "columns":
         further |= {table.txid_column: table.txid_column}
@@ -195,13 +202,16 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
                 (event_id, *(dialect.value(raw, name) for name in (SCHEMA, TABLE)))
             )
             event_id = f"json_build_array({event_id})::text"
+    identity = event_key(event_id, stored_id, payload) if event_id else _NO_BYTES
+    if event_id and table.install == "outbox":
+        identity = trigger_key(layout, identity, columns)
     return columns | {
         "persistence_id": usable,
         "stored_id": stored_id,
         "sequence_nr": f"coalesce({stored_nr}, 0)",
         "stored_nr": stored_nr,
         "moment": rising if rising and table.rising_id else f"coalesce({time or 0}, 0)",
-        "event_key": event_key(event_id, stored_id, payload) if event_id else _NO_BYTES,
+        "event_key": identity,
     }
 
 
@@ -235,6 +245,32 @@ def event_key(event_id: str, persistence_id: str, payload: str) -> str:
     """Return SQL for the digest of `Layout.identity`, from SQL for two strings and bytes."""
     digest = _fill("row_digest", values=f"{event_id}, {persistence_id}", payload=payload)
     return _fill("event_key", event_id=event_id, digest=digest)
+
+
+def trigger_key(layout: Layout, digest: str, columns: Mapping[str, str]) -> str:
+    """Return SQL for the stem of an `event_key`, followed by a digest of the row's other values.
+
+    So one event's rows for two topics have two keys.
+    """
+    details = [*(["tags"] if layout.tag_column else []), "event_type", "metadata"]
+    listed = ", ".join(columns[name] for name in details)
+    return _fill("trigger_key", stem=key_stem(digest), details=listed)
+
+
+def key_stem(key: str) -> str:
+    """Return SQL for the part of a trigger's key that stands for event id, entity and payload."""
+    return _fill("key_stem", key=key)
+
+
+def stem_range(key: str) -> str:
+    """Return the operands of a BETWEEN that holds for the keys with the stem of this one."""
+    return _fill("stem_range", stem=key_stem(key))
+
+
+def known_key(table: JournalTable, key: str) -> str:
+    """Return SQL for the key under which the trigger has copied the row that has `key` now."""
+    outbox, bounds = _quoted(table.read_schema, table.read_table), stem_range("row_key")
+    return _fill("known_key", key=key, outbox=outbox, purged=_purged(table), stem_range=bounds)
 
 
 def usable_id(stored_id: str) -> str:

@@ -31,7 +31,6 @@ def table_of(target: Target) -> JournalTable:
         columns=journal.effective_layout,
         reader=target.relay if journal.capabilities.has_slot else None,
         message_prefix=journal.message_prefix,
-        trigger=journal.trigger,
         delete_after_ms=journal.delete_after_ms,
     )
 

@@ -83,7 +83,7 @@ class PostgresJournal(PollingReader):
                     self._state.register(conn, identity.system, cursor)
                 # A number that the trigger assigns is always new: SQL drops such second copies.
                 if self._table.layout.sequence_nr:
-                    purged = PostgresPurgedEvents(conn, self._table.home)
+                    purged = PostgresPurgedEvents(conn, self._table)
                     self._duplicates = DuplicateFilter(purged)
                 elif self._table.layout.identity:
                     self._repeats = RepeatedRows(conn, self._table)

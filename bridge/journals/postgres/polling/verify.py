@@ -28,6 +28,7 @@ from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import (
     invalid_text,
     journal_source,
+    known_key,
     known_keys,
     marked_source,
     read_source,
@@ -120,7 +121,7 @@ class PostgresSource(SqlSource):
         )
         for pid, first, last in self._stream(statement):
             yield pid.encode(), first, last
-        if self._table.layout.identity and self._last_trimmed:
+        if not self._table.layout.sequence_nr and self._last_trimmed:
             yield from ((pid, 1, self._last_trimmed) for pid in entities)
 
     def close(self) -> None:
@@ -180,7 +181,8 @@ class PostgresSource(SqlSource):
             "outbox": sql.Identifier(table.read_schema, table.read_table),
             "purged": self._purged,
         }
-        number = self._part("number_by_key", **ours)
+        key = sql.SQL(known_key(table, "source.event_key"))
+        number = self._part("number_by_key", **ours, known_key=key)
         parts["above_floor"] = sql.SQL(Names(table).fill("repair", "above_floor"))
         return self._part("unnumbered_rows", **parts, number=number, keys=known_keys(table))
 

@@ -6,7 +6,13 @@ from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.db.table_expressions import journal_source, known_keys, stored_source
+from bridge.journals.postgres.db.table_expressions import (
+    journal_source,
+    key_stem,
+    known_keys,
+    stem_range,
+    stored_source,
+)
 from bridge.journals.postgres.setup.install_step import Names
 
 __all__ = [
@@ -14,6 +20,7 @@ __all__ = [
     "aged_rows",
     "bypassed_query",
     "bypassed_rows",
+    "has_no_number",
     "missing_condition",
     "rows_without_number",
 ]
@@ -46,6 +53,7 @@ def rows_without_number(conn: Connection, table: JournalTable) -> int:
     trigger kept none, or the row has changed since.
     """
     parts = {"stored": stored_source(table), "keys": known_keys(table)}
+    parts["same_stem"] = sql.SQL(f"{key_stem('known.event_key')} = {key_stem('j.event_key')}")
     [(count,)] = Names(table).query(conn, "rows_without_number", **parts)
     return int(count)
 
@@ -56,9 +64,14 @@ def bypassed_query(table: JournalTable, limit: int, exempt: str = "false") -> st
         parts = {"aged": aged_rows(table), "missing": missing_condition(table)}
     else:
         names = Names(table)
-        missing = f"{names.fill('repair', 'has_no_number')} AND {is_after_start(names)}"
+        missing = f"{has_no_number(names)} AND {is_after_start(names)}"
         parts = {"aged": aged_rows(table, KEYED_SNAPSHOT), "missing": sql.SQL(missing)}
     return compose("state", "bypassed", **parts, exempt=sql.SQL(exempt), limit=sql.Literal(limit))
+
+
+def has_no_number(names: Names) -> str:
+    """Return the condition that the trigger has no key of the row named `j`."""
+    return names.fill("repair", "has_no_number", stem_range=sql.SQL(stem_range("j.event_key")))
 
 
 def is_after_start(names: Names) -> str:

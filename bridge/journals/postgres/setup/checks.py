@@ -204,11 +204,12 @@ def check_purge(
         yield error(f"table {display_name} does not exist", _AGAIN)
         return
     yield from check_relation(conn, display_name, purged, ["SELECT"])
+    on_purged = ["INSERT", "UPDATE", *([] if table.layout.sequence_nr else ["DELETE"])]
     lacking = {
         f"{table.read_schema}.{table.read_table}": catalog.missing_privileges(
             conn, outbox.oid, ["DELETE"]
         ),
-        display_name: catalog.missing_privileges(conn, purged.oid, ["INSERT", "UPDATE"]),
+        display_name: catalog.missing_privileges(conn, purged.oid, on_purged),
     }
     for name, privileges in lacking.items():
         if privileges:

@@ -12,6 +12,7 @@ from psycopg import sql
 
 from bridge.journals.postgres.db.table import (
     COLUMNS_INDEX,
+    COMMIT_TRIGGER,
     FUNCTIONS,
     INSERT_TRIGGER,
     PURGED_TABLE,
@@ -36,7 +37,6 @@ from bridge.journals.postgres.setup.repair import (
     repairs,
 )
 from bridge.journals.postgres.setup.triggers import (
-    TRANSITION_TABLE,
     TableTraits,
     columns_function,
     outbox_function,
@@ -48,12 +48,12 @@ __all__ = ["Migrate", "MigrationSteps", "installation", "removal"]
 _DEFAULT_TRAITS = TableTraits()
 _PARSERS = ("create_json_member", "create_text_time")
 _TRIGGER_TYPES = {
-    "AFTER INSERT": 4,
-    "AFTER INSERT OR DELETE": 12,
-    "BEFORE INSERT": 6,
-    "BEFORE UPDATE": 18,
+    "AFTER INSERT": 5,
+    "AFTER INSERT OR DELETE": 13,
+    "BEFORE INSERT": 7,
+    "BEFORE UPDATE": 19,
 }
-"""pg_trigger.tgtype of statement triggers. That of a row trigger is one higher."""
+"""pg_trigger.tgtype of row triggers."""
 
 
 class MigrationSteps(NamedTuple):
@@ -166,7 +166,7 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: b
     """Writers lock the journal before the outbox, so an existing outbox is locked second here."""
     source, trigger = stored_source(names.table), INSERT_TRIGGER["outbox"]
     function = FUNCTIONS["outbox"][trigger]
-    sees_moves = partitioned and layout.identity is not None and names.table.trigger == "row"
+    sees_moves = partitioned and layout.identity is not None
     event = "AFTER INSERT OR DELETE" if sees_moves else "AFTER INSERT"
     kind, convert = ("bytea", "convert_to") if layout.binary else ("text", "convert_from")
     payload = {
@@ -174,6 +174,12 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: b
         "payload_type_name": sql.Literal(kind),
         "converted": sql.SQL(f"{convert}(payload, 'UTF8')"),
     }
+    commit_trigger = names.install(
+        "create_commit_trigger",
+        trigger=sql.Identifier(COMMIT_TRIGGER),
+        trigger_name=sql.Literal(COMMIT_TRIGGER),
+        function=names.own(function),
+    )
     return [
         names.install("create_sequence"),
         names.install("create_outbox", source=source),
@@ -190,6 +196,7 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: b
         outbox_function(names, function, layout, traits, sees_moves=sees_moves),
         # Rows of a tag table are written after the event, and exist only at commit time.
         *_trigger(names, trigger, event, deferred=layout.tag_table is not None),
+        *([] if layout.sequence_nr else [commit_trigger]),
         *([] if layout.sequence_nr else copy_waiting(names, traits.waiting)),
         names.install("record"),
         names.install("record_snapshot"),
@@ -228,8 +235,6 @@ def _columns(names: Names, layout: Layout, members: Sequence[Relation]) -> list[
 
 def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) -> list[str]:
     function = names.own(FUNCTIONS[names.table.install][trigger])
-    per_row = names.table.trigger == "row"
-    per_statement = f"REFERENCING NEW TABLE AS {TRANSITION_TABLE} FOR EACH STATEMENT"
     create = names.install(
         "create_trigger",
         kind=sql.SQL("CONSTRAINT TRIGGER" if deferred else "TRIGGER"),
@@ -237,9 +242,7 @@ def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) 
         deferred=sql.Literal(deferred),
         trigger=sql.Identifier(trigger),
         trigger_name=sql.Literal(trigger),
-        trigger_type=sql.Literal(_TRIGGER_TYPES[event] + per_row),
-        level=sql.SQL("FOR EACH ROW" if per_row else per_statement),
-        new_table=sql.Literal(None if per_row else TRANSITION_TABLE),
+        trigger_type=sql.Literal(_TRIGGER_TYPES[event]),
         event=sql.SQL(event),
         function=function,
         function_name=sql.Literal(f"{function.as_string(None)}()"),

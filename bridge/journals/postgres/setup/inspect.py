@@ -34,11 +34,7 @@ from bridge.journals.postgres.setup.install_record import drift
 from bridge.journals.postgres.setup.placement import installed
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.setup.trials import check_needs
-from bridge.journals.postgres.setup.trigger_check import (
-    check_sees_all_rows,
-    check_sees_rows_first,
-    check_trigger_runs,
-)
+from bridge.journals.postgres.setup.trigger_check import check_trigger_runs
 from bridge.journals.postgres.wal.publication.member_watch import check_members
 from bridge.journals.postgres.wal.setup.checks import check_log
 from bridge.journals.shared.rows.required_columns import check_journal
@@ -55,7 +51,7 @@ def inspect(conn: Connection, table: JournalTable) -> Inspection:
     """Check everything that the relay depends on, as the current role, without changing
     anything.
     """
-    return Inspection(tuple(_findings(conn, located(conn, table))))
+    return Inspection(tuple(dict.fromkeys(_findings(conn, located(conn, table)))))
 
 
 def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
@@ -243,6 +239,3 @@ def table_preconditions(conn: Connection, table: JournalTable) -> Iterator[Findi
         if table.install == "columns":
             members = [member.oid for member in catalog.members(conn, journal.oid)]
             yield from check_foreign_triggers(table, catalog.triggers(conn, members))
-        if table.trigger == "statement":
-            yield from check_sees_all_rows(conn, table)
-            yield from check_sees_rows_first(conn, table)

@@ -12,11 +12,7 @@ from bridge.journals.ports.findings import Finding, error, outdated, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.journals.postgres.setup.trigger_check import (
-    check_sees_all_rows,
-    check_sees_rows_first,
-    installed_level,
-)
+from bridge.journals.postgres.setup.trigger_check import has_statement_trigger, may_miss_rows
 from bridge.layouts import FixedTags, TagColumn, TagTable
 from bridge.layouts.zones import offset_lists
 
@@ -28,7 +24,6 @@ FORMAT = 4
 _REPLACE = "run `bridge init`, which replaces the trigger while writers keep writing"
 _NEEDED = {"outbox": "outbox", "sequence": "sequence", "added": "column with the order"}
 """The recorded objects without which the trigger lets rows pass, and their names in messages."""
-_UPGRADE = "run `bridge init`; writers and relays can keep running"
 _RECOVER = "run `bridge init`, and then `bridge cursors reanchor` if the relay asks for it"
 
 
@@ -127,14 +122,9 @@ def _stale(table: JournalTable, record: dict[str, Any], now: dict[str, Any]) -> 
 
 
 def _level(conn: Connection, table: JournalTable) -> Iterator[Drift]:
-    """Judge the installed trigger, so that relays need not restart when `init` switches it."""
-    level = installed_level(conn, table)
-    if level == "statement":
-        yield from (Drift(Damage.MISSED, found) for found in check_sees_all_rows(conn, table))
-        yield from (Drift(Damage.NONE, found) for found in check_sees_rows_first(conn, table))
-    if level not in (None, table.trigger):
-        what = f"{table.display_name} has a {level} trigger, but `trigger` is {table.trigger}"
-        yield Drift(Damage.NONE, warning(what, _UPGRADE))
+    if has_statement_trigger(conn, table):
+        damage = Damage.MISSED if may_miss_rows(conn, table) else Damage.NONE
+        yield Drift(damage, outdated(table.display_name))
 
 
 def _differing(first: dict[str, object], other: dict[str, object]) -> str:

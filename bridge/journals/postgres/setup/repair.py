@@ -4,19 +4,19 @@ from dataclasses import replace
 
 from psycopg import sql
 
-from bridge.drivers.session_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
-from bridge.journals.postgres.db.table_expressions import stored_bytes, stored_source
+from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup.bypassed_rows import (
     KEYED_SNAPSHOT,
     aged_rows,
     bypassed_query,
+    has_no_number,
     is_after_start,
     missing_condition,
 )
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.journals.postgres.setup.triggers import NO_CTID, UNCOPIED, TableTraits, WaitingRows
+from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits, WaitingRows
 from bridge.journals.shared.log.numbering import digested_columns
 from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY
 from bridge.layouts import Layout
@@ -56,7 +56,7 @@ def finish_waiting(names: Names, waiting: WaitingRows) -> list[str]:
     if waiting is WaitingRows.SKIP:
         statement = names.fill(_FILE, "record_floor", source=source)
     else:
-        wanted = _part(names, "has_no_number")
+        wanted = sql.SQL(has_no_number(names))
         statement = _copy(
             names, _part(names, "in_reserved_order", source=source, has_no_number=wanted)
         )
@@ -115,28 +115,10 @@ def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[
     source = stored_source(replace(names.table, columns=replace(layout, sent=None)), "tableoid")
     number = sql.SQL("sequence_nr" if layout.sequence_nr else "place")
     copy = sql.SQL(_copy(names, _part(names, "located_rows", source=source, number=number)))
-    payload = "payload" if layout.binary else stored_bytes("payload")
-    statements = [
-        _locate_saved_rows(names, payload),
-        names.fill(_FILE, "copy_again", copy=copy, uncopied=sql.Literal(UNCOPIED)),
-    ]
+    statements = [names.fill(_FILE, "copy_again", copy=copy, uncopied=sql.Literal(UNCOPIED))]
     if traits.binary_payload:
         statements.append(names.fill(_FILE, "add_binary_payloads", source=source))
     return statements
-
-
-def _locate_saved_rows(names: Names, saved_bytes: str) -> str:
-    uncopied = sql.Literal(UNCOPIED)
-    settings = (f"SET LOCAL {key} = '{value}';" for key, value in TEXT_FORMS.items())
-    return names.fill(
-        _FILE,
-        "locate_saved_rows",
-        is_unlocated=_part(names, "is_unlocated", uncopied=uncopied, no_ctid=sql.Literal(NO_CTID)),
-        uncopied=uncopied,
-        settings=sql.SQL("\n    ".join(settings)),
-        saved_bytes=sql.SQL(saved_bytes),
-        row_bytes=sql.SQL(stored_bytes("ROW(j.*)::text")),
-    )
 
 
 def _recover(names: Names, damage: Damage) -> list[str]:
@@ -150,7 +132,7 @@ def _recover(names: Names, damage: Damage) -> list[str]:
 
 def _missed_rows(names: Names, damage: Damage) -> tuple[sql.Composable, str]:
     """Return a source, and the condition for its rows that the trigger may have missed."""
-    unknown = names.fill(_FILE, "has_no_number")
+    unknown = has_no_number(names)
     if damage is Damage.SWAPPED:
         return stored_source(names.table, "xmin", "cmin"), unknown
     return aged_rows(names.table), f"after_install AND {unknown}"

@@ -1,22 +1,24 @@
-"""Prove from the catalog that the triggers can run, and that a statement trigger is safe.
+"""Prove from the catalog that the triggers can run.
 
 A trial insert would disturb writers.
 """
 
 from collections.abc import Iterator
 
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, error, outdated, warning
 from bridge.journals.postgres.db import catalog
-from bridge.journals.postgres.db.catalog import Connection, Trigger
+from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.statements import load
-from bridge.journals.postgres.db.table import FUNCTIONS, INSERT_TRIGGER, JournalTable, TriggerLevel
+from bridge.journals.postgres.db.table import (
+    COMMIT_TRIGGER,
+    FUNCTIONS,
+    INSERT_TRIGGER,
+    JournalTable,
+)
 
-__all__ = ["check_sees_all_rows", "check_sees_rows_first", "check_trigger_runs", "installed_level"]
+__all__ = ["check_trigger_runs", "has_statement_trigger", "may_miss_rows"]
 
 _FILE = "trigger_proof"
-_OURS = INSERT_TRIGGER["outbox"]
-_USE_ROW = "set `trigger: row` and run `bridge init`"
-_RECOVER = f"{_USE_ROW} before you undo that change, so that it looks for missed rows"
 
 
 def check_trigger_runs(conn: Connection, table: JournalTable) -> Iterator[Finding]:
@@ -27,6 +29,8 @@ def check_trigger_runs(conn: Connection, table: JournalTable) -> Iterator[Findin
     needs = [(table.home, table.sequence, "USAGE")]
     if table.install == "outbox":
         needs += [(table.home, table.read_table, privilege) for privilege in ("SELECT", "INSERT")]
+        if not table.layout.sequence_nr:
+            needs.append((table.home, table.read_table, "UPDATE"))
         if tags := table.layout.tag_table:
             needs.append((table.schema, tags.table, "SELECT"))
     function = FUNCTIONS[table.install][INSERT_TRIGGER[table.install]]
@@ -40,6 +44,19 @@ def check_trigger_runs(conn: Connection, table: JournalTable) -> Iterator[Findin
     outbox = catalog.relation(conn, table.home, table.read_table)
     if table.install == "outbox" and outbox is not None:
         yield from _check_outbox(conn, f"{table.home}.{table.read_table}", outbox.oid, cannot)
+        if not table.layout.sequence_nr:
+            yield from _check_commit_trigger(conn, table, outbox.oid)
+
+
+def _check_commit_trigger(conn: Connection, table: JournalTable, oid: int) -> Iterator[Finding]:
+    enabled = {trigger.name: trigger.enabled for trigger in catalog.triggers(conn, [oid])}
+    if COMMIT_TRIGGER not in enabled:
+        yield outdated(table.display_name)
+    elif enabled[COMMIT_TRIGGER] != "A":
+        what = (
+            f"trigger {COMMIT_TRIGGER}, which orders events by their commits, does not always fire"
+        )
+        yield error(what, "run `bridge init`")
 
 
 def _check_outbox(conn: Connection, name: str, oid: int, cannot: str) -> Iterator[Finding]:
@@ -49,46 +66,21 @@ def _check_outbox(conn: Connection, name: str, oid: int, cannot: str) -> Iterato
         if needs_value and column.name not in written:
             what = f"{cannot}: column {column.name} of {name} is NOT NULL and has no default"
             yield error(what, "drop that column")
-    for (addition,) in conn.execute(load(_FILE)["additions"], {"oid": oid}):
+    for (addition,) in conn.execute(load(_FILE)["additions"], {"oid": oid, "ours": COMMIT_TRIGGER}):
         yield warning(
             f"{name} has {addition}, which can fail the application's INSERT or discard its event",
             "drop it: `bridge init` did not create it",
         )
 
 
-def installed_level(conn: Connection, table: JournalTable) -> TriggerLevel | None:
-    """Return the level of the journal's outbox trigger; None if it has none."""
-    for trigger in _triggers(conn, table):
-        if trigger.name == _OURS:
-            return "row" if trigger.for_each_row else "statement"
-    return None
-
-
-def check_sees_all_rows(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    """Report the ways in which rows can reach the journal without firing a statement trigger."""
+def has_statement_trigger(conn: Connection, table: JournalTable) -> bool:
+    """Return whether the trigger runs once for each statement, as an earlier release's could."""
     journal = catalog.relation(conn, table.schema, table.table)
-    for route in catalog.row_routes(conn, journal.oid) if journal else ():
-        yield error(
-            f"{table.display_name} {route}, so a statement trigger can miss its rows",
-            _RECOVER if installed_level(conn, table) == "statement" else _USE_ROW,
-            code="install-conflict",
-        )
+    triggers = catalog.triggers(conn, [journal.oid]) if journal else []
+    return any(one.name == INSERT_TRIGGER["outbox"] and not one.for_each_row for one in triggers)
 
 
-def check_sees_rows_first(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    """Report the application's AFTER INSERT triggers that fire before a statement trigger."""
-    for trigger in _triggers(conn, table):
-        is_earlier = trigger.for_each_row or trigger.name.encode() < _OURS.encode()
-        is_harmless = trigger.name == _OURS or trigger.function_schema == "repack"  # pg_repack's
-        if trigger.after_insert and is_earlier and trigger.enabled != "D" and not is_harmless:
-            yield error(
-                f"trigger {trigger.name} on {table.display_name} fires before bridge's statement "
-                "trigger, so an event that it inserts would overtake the event that caused it",
-                f"{_USE_ROW}; or make it a statement trigger whose name sorts after {_OURS}",
-                code="install-conflict",
-            )
-
-
-def _triggers(conn: Connection, table: JournalTable) -> list[Trigger]:
+def may_miss_rows(conn: Connection, table: JournalTable) -> bool:
+    """Return whether rows can reach the journal without firing a statement trigger."""
     journal = catalog.relation(conn, table.schema, table.table)
-    return catalog.triggers(conn, [journal.oid]) if journal else []
+    return journal is not None and catalog.has_indirect_writers(conn, journal.oid)

@@ -1,5 +1,6 @@
 """Build the trigger functions of `install: outbox` and `install: columns`."""
 
+import hashlib
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -8,13 +9,18 @@ from psycopg import sql
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX
 from bridge.drivers.session_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
-from bridge.journals.postgres.db.table_expressions import event_columns, is_event, stored_bytes
+from bridge.journals.postgres.db.table import COMMIT_TRIGGER
+from bridge.journals.postgres.db.table_expressions import (
+    event_columns,
+    is_event,
+    key_stem,
+    stem_range,
+    stored_bytes,
+)
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.layouts import Layout
 
 __all__ = [
-    "NO_CTID",
-    "TRANSITION_TABLE",
     "UNCOPIED",
     "TableTraits",
     "WaitingRows",
@@ -22,10 +28,6 @@ __all__ = [
     "outbox_function",
 ]
 
-TRANSITION_TABLE = "bridge_inserted"
-"""The name under which a statement trigger sees the new rows."""
-NO_CTID = "(0,0)"
-"""Stands for the location in the id of a row that a statement trigger could not read."""
 UNCOPIED = f"{STAND_IN_PREFIX}uncopied"
 """Starts the id of a row that the trigger could not read, because a column has changed."""
 
@@ -81,22 +83,24 @@ def outbox_function(
     if layout.tag_table:
         # raise into the trigger's exception handler instead of hiding tags
         settings["row_security"] = "off"
-    next_place = _fill(names, "next_place")
-    if names.table.trigger == "row":
-        location = "NEW.ctid, NEW.xmin"
-        copy = _copy_row(names, traits, "RETURN NULL", next_place, location, sees_moves=sees_moves)
-    else:
-        next_place = f"coalesce(copy_places[copy_index], {next_place})"
-        copy_row = _copy_row(names, traits, "CONTINUE", next_place, f"'{NO_CTID}', 0, place")
-        copy = _copy_statement(names, traits, copy_row)
-        # `bridge init` finds a saved row by its text. A plan that was cached for a large statement
-        # would be compiled again for each small one.
-        settings |= {**TEXT_FORMS, "jit": "off"}
-    payload_type = "bytea" if layout.binary else "text"
-    old_key = event_columns(names.table, "OLD")["event_key"]
-    on_delete = f"\n  {_fill(names, 'note_delete', old_key=old_key)};" if sees_moves else ""
-    parts = {"payload_type": payload_type, "on_delete": on_delete, "copy": copy}
-    body = _fill(names, "outbox", **parts, guard=_guard(names))
+    at_commit = ""
+    if not layout.sequence_nr:
+        parts = {"commit_trigger": sql.Literal(COMMIT_TRIGGER), "own_place": _own_place(names)}
+        at_commit = f"\n  {_fill(names, 'at_commit', **parts)};"
+        # A plan from when the copy table was empty would scan it for each copy, and under
+        # SERIALIZABLE make writers conflict. The penalty on scans must not start the compiler.
+        settings |= {"enable_seqscan": "off", "jit": "off"}
+    old_stem = key_stem(event_columns(names.table, "OLD")["event_key"])
+    on_delete = f"\n  {_fill(names, 'note_delete', old_stem=old_stem)};" if sees_moves else ""
+    body = _fill(
+        names,
+        "outbox",
+        payload_type="bytea" if layout.binary else "text",
+        at_commit=at_commit,
+        on_delete=on_delete,
+        guard=_guard(names),
+        copy=_copy_row(names, traits, sees_moves=sees_moves),
+    )
     return _function(names, name, body, settings)
 
 
@@ -107,49 +111,41 @@ def columns_function(names: Names, name: str, layout: Layout, body: str) -> str:
     return _function(names, name, names.fill("trigger", body, key=new), {})
 
 
-def _copy_row(
-    names: Names,
-    traits: TableTraits,
-    done: str,
-    next_place: str,
-    location: str,
-    *,
-    sees_moves: bool = False,
-) -> str:
-    """Return the statements that copy the row `NEW`.
-
-    Args:
-        done: the statement that ends the work on this row.
-        next_place: the expression for the copy's `ordering`.
-        location: the expressions that end the id of a row that cannot be read.
-    """
+def _copy_row(names: Names, traits: TableTraits, *, sees_moves: bool) -> str:
+    """Return the statements that copy the row `NEW`."""
     layout = names.table.layout
     columns = _columns(names, traits, "NEW")
     values = {variable: columns[column] for variable, column in _VARIABLES.items()}
     assignments = (f"{to} := {text};" for to, text in values.items() if not text.startswith("NULL"))
-    # A copy by an earlier trigger may have the same metadata column in another form.
-    compared = ["payload", "event_type", *([] if layout.metadata else ["metadata"])]
-    parts = {"number": "copy_nr" if layout.sequence_nr else "copy_place", "done": done}
+    compared = {"payload": "copy_payload", "event_type": "copy_type"}
+    if not layout.metadata:  # a copy by an earlier trigger may have that column in another form
+        compared["metadata"] = "copy_metadata"
+    if layout.tag_column:
+        compared["tags"] = "copy_tags"
+    if layout.timestamp:
+        compared['"timestamp"'] = "copy_time"
+    number = "copy_nr" if layout.sequence_nr else "copy_place"
     insert = _fill(
         names,
         "insert",
-        **parts,
-        on_repeat=_fill(names, "note_repeat", done=done) if layout.identity else done,
+        number=number,
+        on_repeat=_fill(names, "note_repeat") if layout.identity else "RETURN NULL",
         compared=", ".join(compared),
-        compared_with=", ".join(f"copy_{name.removeprefix('event_')}" for name in compared),
+        compared_with=", ".join(compared.values()),
     )
+    moved = _fill(names, "skip_moved", stem=key_stem("copy_key"), stem_range=stem_range("copy_key"))
+    note_place = _fill(names, "note_place", own_place=_own_place(names))
     return _fill(
         names,
         "copy_row",
-        **parts,
+        number=number,
         wanted=is_event(layout, "NEW"),
         assignments="\n    ".join(assignments),
-        doubtful_key=_doubtful_key(names, "copy_id", "copy_nr"),
+        doubtful_key=_doubtful_key(names),
         usable_id=f"({columns['persistence_id']})",
         whole_row=stored_bytes("NEW::text") if layout.binary else "NEW::text",
-        location=location,
-        skip_moved=f"\n  {_fill(names, 'skip_moved', done=done)};" if sees_moves else "",
-        next_place=next_place,
+        skip_moved=f"\n  {moved};" if sees_moves else "",
+        note_place="" if layout.sequence_nr else f"\n  {note_place};",
         insert=_tolerating_conflicts(names, traits, insert),
         prefix=sql.Literal(STAND_IN_PREFIX),
         uncopied=sql.Literal(UNCOPIED),
@@ -157,29 +153,9 @@ def _copy_row(
     )
 
 
-def _copy_statement(names: Names, traits: TableTraits, copy_row: str) -> str:
-    """Return the block that copies the transition table, and falls back on `copy_row`."""
-    layout = names.table.layout
-    columns = _columns(names, traits, "raw")
-    # An assignment converts a column that was retyped; an INSERT would fail.
-    columns["binary_payload"] += "::bytea"
-    values = {f'"{name}"': columns[name] for name in _VARIABLES.values()}
-    selected = values | {"wanted": is_event(layout, "raw")}
-    parts = {
-        "values": ", ".join(f"{text} AS {name}" for name, text in selected.items()),
-        "inserted": TRANSITION_TABLE,
-    }
-    number = "stored_nr" if layout.sequence_nr else "place"
-    insert = _fill(names, "insert_all", **parts, number=number)
-    return _fill(
-        names,
-        "copy_statement",
-        **parts,
-        value_names=", ".join(values),
-        doubtful_key=_doubtful_key(names, "stored_id", "stored_nr"),
-        insert=_tolerating_conflicts(names, traits, insert),
-        copy_row=copy_row,
-    )
+def _own_place(names: Names) -> sql.Literal:
+    """Return the name of a setting; one transaction may write to several journals."""
+    return sql.Literal(f"bridge.place_{hashlib.sha256(names.table.home.encode()).hexdigest()[:16]}")
 
 
 def _columns(names: Names, traits: TableTraits, raw: str) -> dict[str, str]:
@@ -188,12 +164,12 @@ def _columns(names: Names, traits: TableTraits, raw: str) -> dict[str, str]:
     return event_columns(names.table, raw) | {"binary_payload": value}
 
 
-def _doubtful_key(names: Names, stored_id: str, stored_nr: str) -> str:
+def _doubtful_key(names: Names) -> str:
     """Return the condition that a key may need a stand-in."""
-    key = [stored_id, stored_nr] if names.table.layout.sequence_nr else [stored_id]
+    key = ["copy_id", "copy_nr"] if names.table.layout.sequence_nr else ["copy_id"]
     missing = " OR ".join(f"{part} IS NULL" for part in key)
     limit = sql.Literal(MAX_ID_BYTES)
-    return _fill(names, "doubtful_key", missing=missing, id=stored_id, max_bytes=limit)
+    return _fill(names, "doubtful_key", missing=missing, id="copy_id", max_bytes=limit)
 
 
 def _tolerating_conflicts(names: Names, traits: TableTraits, insert: str) -> str:
@@ -203,6 +179,7 @@ def _tolerating_conflicts(names: Names, traits: TableTraits, insert: str) -> str
 def _fill(names: Names, statement: str, /, **parts: str | sql.Composable) -> str:
     """Fill in a statement of `trigger.sql`; a part of type `str` is SQL."""
     parts["copy_columns"] = load("trigger")["copy_columns"]
+    parts["next_place"] = sql.SQL(names.fill("trigger", "next_place"))
     values = {key: sql.SQL(part) if isinstance(part, str) else part for key, part in parts.items()}
     return names.fill("trigger", statement, **values)
 

@@ -108,23 +108,17 @@ ORDER BY t.level, t.relid
 -- name: triggers
 SELECT t.tgrelid::oid AS relation, t.tgname AS name, t.tgenabled::text AS enabled,
        (t.tgtype & 7) = 7 AS before_insert_row, n.nspname AS function_schema,
-       p.prosecdef AS security_definer, (t.tgtype & 1) = 1 AS for_each_row,
-       (t.tgtype & 6) = 4 AS after_insert
+       p.prosecdef AS security_definer, (t.tgtype & 1) = 1 AS for_each_row
 FROM pg_catalog.pg_trigger t
 JOIN pg_catalog.pg_proc p ON p.oid = t.tgfoid
 JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace
 WHERE t.tgrelid = ANY(%(oids)s) AND NOT t.tgisinternal OR
       t.tgrelid = ANY(%(oids)s) AND t.tgparentid <> 0
 
--- name: row_routes
--- The ways in which rows can reach a table without firing its statement triggers.
-SELECT 'is partitioned' FROM pg_catalog.pg_class WHERE oid = %(oid)s AND relkind = 'p'
+-- name: indirect_writers
+SELECT true FROM pg_catalog.pg_inherits WHERE inhrelid = %(oid)s
 UNION ALL
-SELECT 'is a partition or child of ' || inhparent::regclass
-FROM pg_catalog.pg_inherits WHERE inhrelid = %(oid)s
-UNION ALL
-SELECT DISTINCT 'is written by a subscription'
-FROM pg_catalog.pg_subscription_rel WHERE srrelid = %(oid)s
+SELECT true FROM pg_catalog.pg_subscription_rel WHERE srrelid = %(oid)s
 
 -- name: indexes
 SELECT c.relname AS name, i.indisvalid AND i.indisready AS valid, i.indisunique AS unique,

@@ -188,15 +188,31 @@ BEGIN
   IF NOT EXISTS (
     SELECT FROM pg_trigger WHERE tgrelid = {journal_name}::regclass AND tgname = {trigger_name}
       AND tgfoid = {function_name}::regprocedure AND tginitdeferred = {deferred}
-      AND tgtype = {trigger_type} AND tgqual IS NULL AND tgnewtable IS NOT DISTINCT FROM {new_table}
+      AND tgtype = {trigger_type} AND tgqual IS NULL
   ) THEN
     IF EXISTS (SELECT FROM pg_trigger
                WHERE tgrelid = {journal_name}::regclass AND tgname = {trigger_name}) THEN
       DROP TRIGGER {trigger} ON {journal};
     END IF;
     CREATE {kind} {trigger} {event} ON {journal} {deferral}
-      {level} EXECUTE FUNCTION {function}();
+      FOR EACH ROW EXECUTE FUNCTION {function}();
   END IF;
+END
+$bridge$
+
+-- Orders the copies by their commits. It is on the copy table, because a transaction cannot alter or
+-- truncate a table for which it has deferred triggers. The copies of `bridge init` keep their numbers,
+-- and so do the notes of repeated rows, whose keys are longer.
+-- name: create_commit_trigger
+DO $bridge$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_trigger
+                 WHERE tgrelid = {read_table_name}::regclass AND tgname = {trigger_name}) THEN
+    CREATE CONSTRAINT TRIGGER {trigger} AFTER INSERT ON {read_table} DEFERRABLE INITIALLY DEFERRED
+      FOR EACH ROW WHEN (pg_trigger_depth() > 0 AND coalesce(length(NEW.event_key), 0) <= 16)
+      EXECUTE FUNCTION {function}();
+  END IF;
+  ALTER TABLE {read_table} ENABLE ALWAYS TRIGGER {trigger};
 END
 $bridge$
 
@@ -256,7 +272,7 @@ GRANT DELETE ON TABLE {read_table} TO {role}
 GRANT DELETE ON TABLE {journal} TO {role}
 
 -- name: grant_purged
-GRANT SELECT, INSERT, UPDATE ON TABLE {purged} TO {role}
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE {purged} TO {role}
 
 -- name: grant_state
 GRANT SELECT, INSERT, UPDATE ON TABLE {state} TO {role}

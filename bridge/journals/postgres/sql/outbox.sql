@@ -47,12 +47,14 @@ WITH page AS MATERIALIZED (
         AS parked (pid, first_nr, last_nr)
       WHERE parked.pid = released.persistence_id::text
         AND released.sequence_nr BETWEEN parked.first_nr AND parked.last_nr)))
-  RETURNING persistence_id, sequence_nr, ordering, {event_key} AS event_key
+  RETURNING persistence_id, sequence_nr, ordering, {event_key} AS event_key, {digest} AS digest,
+            "timestamp"
 ), noted AS (
   {note}
 )
 SELECT txid::text::bigint, ordering, (SELECT count(*) FROM page),
-       (SELECT json_agg(json_build_array({published_id}, sequence_nr) ORDER BY gone.ordering)
+       (SELECT json_agg(json_build_array({published_id}, sequence_nr, digest, "timestamp")
+                        ORDER BY gone.ordering)
         FROM gone)
 FROM page ORDER BY page.txid DESC, ordering DESC LIMIT 1
 
@@ -92,3 +94,55 @@ SELECT persistence_id, sequence_nr, sequence_nr,
             THEN event_key || int8send(ordering) ELSE event_key END
 FROM gone
 ON CONFLICT DO NOTHING
+
+-- name: digest
+left(encode(sha256(convert_to(ROW({columns})::text, getdatabaseencoding())), 'hex'), 12)
+
+-- name: digests
+SELECT asked.pid, asked.nr, {digest}, "timestamp"
+FROM unnest(%(pids)s::text[], %(numbers)s::bigint[]) AS asked (pid, nr)
+JOIN {outbox} ON persistence_id = asked.pid AND sequence_nr = asked.nr
+
+-- name: is_partitioned
+SELECT relkind = 'p' FROM pg_catalog.pg_class WHERE oid = to_regclass(%(journal)s)
+
+-- name: snapshot
+SELECT pg_current_snapshot()::text
+
+-- name: may_forget
+-- Every row would look gone under row security, or in a table that was swapped in. In a large table
+-- the counts spare the digests.
+SELECT CASE
+  WHEN NOT EXISTS (SELECT FROM {purged} WHERE purged_key IS DISTINCT FROM '')
+    OR row_security_active(%(journal)s)
+    OR NOT EXISTS (SELECT FROM pg_catalog.pg_trigger
+                   WHERE tgrelid = %(journal)s::regclass AND tgname = %(trigger)s) THEN false
+  ELSE (SELECT count(*) FROM {journal})
+       < greatest(%(small)s, (SELECT count(*) FROM {purged} WHERE purged_key IS DISTINCT FROM '')) END
+
+-- name: forget
+-- A note stays while a row or a copy has its key's stem; one without a key, while its entity has a row.
+-- Unlike an anti join, the grouping has no plan that scans the journal once for each note.
+-- One note with an empty key replaces the others, so that their numbers are not given out again.
+WITH signs AS (
+  SELECT coalesce({purged_stem}, {entity}) AS sign, ctid AS location FROM {purged}
+  WHERE purged_key IS DISTINCT FROM ''
+  UNION ALL
+  SELECT unnest(ARRAY[{stem}, {entity}]), NULL FROM {rows} AS present
+  UNION ALL
+  SELECT {stem}, NULL FROM {outbox}
+), unneeded AS MATERIALIZED (
+  SELECT unnest(locations) AS location
+  FROM (SELECT array_agg(location) FILTER (WHERE location IS NOT NULL) AS locations FROM signs
+        GROUP BY sign HAVING count(location) = count(*) LIMIT %(limit)s) AS grouped
+), gone AS (
+  DELETE FROM {purged} WHERE ctid = ANY (ARRAY(
+    SELECT location FROM unneeded
+    UNION ALL SELECT ctid FROM {purged} WHERE purged_key = '' AND EXISTS (SELECT FROM unneeded)))
+  RETURNING last_nr
+), noted AS (
+  INSERT INTO {purged} (persistence_id, first_nr, last_nr, purged_key)
+  SELECT %(forgotten)s, max(last_nr), max(last_nr), '' FROM gone HAVING count(*) > 0
+  ON CONFLICT DO NOTHING
+)
+SELECT count(*) FROM unneeded

@@ -72,9 +72,8 @@ SELECT ARRAY(
   UNION ALL
   SELECT inhrelid::text FROM pg_catalog.pg_inherits WHERE inhparent = ANY ({oids}::oid[])
   UNION ALL
-  SELECT 'parent ' || inhparent FROM pg_catalog.pg_inherits WHERE inhrelid = {oid}::oid
-  UNION ALL
-  SELECT 'subscription ' || srsubid FROM pg_catalog.pg_subscription_rel WHERE srrelid = {oid}::oid
+  SELECT concat_ws(':', oid, xmin) FROM pg_catalog.pg_trigger
+  WHERE tgrelid = to_regclass({read_table_name})
   UNION ALL
   SELECT xmin::text FROM pg_catalog.pg_sequence WHERE seqrelid = to_regclass({sequence_name})
   UNION ALL

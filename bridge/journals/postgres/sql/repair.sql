@@ -85,8 +85,8 @@ WHERE {missed} AND NOT {after_start}
 
 -- name: has_no_number
 event_key IS NOT NULL
-AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key = j.event_key)
-AND NOT EXISTS (SELECT FROM {purged} WHERE purged_key = j.event_key)
+AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key BETWEEN {stem_range})
+AND NOT EXISTS (SELECT FROM {purged} WHERE purged_key BETWEEN {stem_range})
 
 -- name: note_keyed
 -- Older rows may have keys of other columns, or none. Later ones lack a key only if they bypassed
@@ -97,28 +97,6 @@ FROM (VALUES ('keyed', {columns}), ({snapshot}, pg_current_snapshot()::text)) AS
 WHERE NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text}
                                         AND key = 'keyed' AND value = {columns})
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
-
--- name: locate_saved_rows
--- A statement trigger cannot see a row's ctid. This finds the rows that it saved by their text, in
--- one scan of the journal. Trimming ignores columns that were added since and are NULL.
-DO $bridge$
-BEGIN
-  IF EXISTS (SELECT FROM {read_table} WHERE {is_unlocated}) THEN
-    {settings}
-    WITH kept AS MATERIALIZED (
-      SELECT ctid AS kept_at, sha256(btrim({saved_bytes}, ',)')) AS digest
-      FROM {read_table} WHERE {is_unlocated}
-    )
-    UPDATE {read_table} AS saved
-    SET persistence_id = concat_ws(' ', {uncopied}, j.tableoid, j.ctid, j.xmin)
-    FROM kept JOIN {journal} AS j ON digest = sha256(btrim({row_bytes}, ',)'))
-    WHERE saved.ctid = kept_at;
-  END IF;
-END
-$bridge$
-
--- name: is_unlocated
-starts_with(persistence_id, {uncopied}) AND split_part(persistence_id, ' ', 3) = {no_ctid}
 
 -- name: copy_again
 -- Replaces the rows that the trigger's exception handler saved with proper copies, in the same

@@ -32,8 +32,8 @@ NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
 -- Rows of a journal without sequence numbers, with the numbers that their purged copies had.
 (SELECT persistence_id, stored_id, first_nr AS sequence_nr, first_nr AS stored_nr, payload,
         binary_payload, tags, "timestamp", event_type, metadata, first_nr AS moment, location
- FROM {source} AS unnumbered
- JOIN (SELECT first_nr, purged_key FROM {purged}) AS noted ON purged_key = event_key)
+ FROM {source} AS unnumbered,
+      LATERAL (SELECT first_nr FROM {purged} WHERE purged_key = {known_key} OFFSET 0) AS noted)
 
 -- name: backfill_source
 -- Rows without sequence numbers from before the log's start, with the numbers that `init` gave them.
@@ -77,6 +77,26 @@ sha256(convert_to(json_build_array({values})::text, getdatabaseencoding()) || co
 
 -- name: event_key
 CASE WHEN {event_id} IS NOT NULL THEN substring({digest} FOR 16) END
+
+-- name: key_stem
+substring({key} FOR 12)
+
+-- name: stem_range
+{stem} AND {stem} || decode('ffffffff', 'hex')
+
+-- name: trigger_key
+{stem} || substring(sha256(convert_to(json_build_array({details})::text, getdatabaseencoding())) FOR 4)
+
+-- name: known_key
+-- The key under which the trigger has copied a row: its own, or else one with the same stem. The row's
+-- topic or type may have changed since, or an earlier release has computed the key without them.
+(SELECT coalesce(
+   (SELECT known FROM (SELECT event_key FROM {outbox} WHERE event_key BETWEEN {stem_range}
+                       UNION ALL
+                       SELECT purged_key FROM {purged} WHERE purged_key BETWEEN {stem_range})
+      AS candidates (known)
+    WHERE length(known) = 16 ORDER BY known <> row_key, known LIMIT 1), row_key)
+ FROM (SELECT {key} AS row_key OFFSET 0) AS keyed)
 
 -- name: id
 {column}::text

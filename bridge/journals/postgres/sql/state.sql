@@ -69,7 +69,7 @@ SELECT FROM {journal} AS j GROUP BY persistence_id COLLATE "C", moment HAVING co
 -- Rows of a journal without sequence numbers that are neither in the outbox nor in its backfill.
 SELECT CASE WHEN EXISTS (SELECT FROM {purged})
             THEN (SELECT count(*) FROM {stored} AS j
-                  WHERE NOT EXISTS (SELECT FROM {keys} AS known WHERE known.event_key = j.event_key))
+                  WHERE NOT EXISTS (SELECT FROM {keys} AS known WHERE {same_stem}))
             ELSE 0 END
 
 -- name: missing_in_columns

@@ -9,7 +9,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp{settings
 DECLARE
   copy_id text; copy_nr bigint; copy_payload {payload_type}; copy_tags text; copy_time bigint;
   copy_type text; copy_metadata text; copy_key bytea; copy_binary bytea; copy_place bigint;
-BEGIN{on_delete}
+BEGIN{at_commit}{on_delete}
   {guard};
   {copy};
   RETURN NULL;
@@ -19,7 +19,7 @@ END
 -- A row moves between partitions by a DELETE and an INSERT, whose triggers fire one after the other.
 IF TG_OP = 'DELETE' THEN
     BEGIN
-      PERFORM set_config('bridge.deleted', encode({old_key}, 'hex') || ' ' || TG_RELID, true);
+      PERFORM set_config('bridge.deleted', encode({old_stem}, 'hex') || ' ' || TG_RELID, true);
     EXCEPTION WHEN OTHERS THEN
       NULL;
     END;
@@ -33,12 +33,12 @@ DECLARE
   BEGIN
     IF deleted <> '' THEN
       PERFORM set_config('bridge.deleted', '', true);
-      IF split_part(deleted, ' ', 1) = encode(copy_key, 'hex')
+      IF split_part(deleted, ' ', 1) = encode({stem}, 'hex')
          AND split_part(deleted, ' ', 2) <> TG_RELID::text THEN
         BEGIN
-          IF EXISTS (SELECT FROM {read_table} WHERE event_key = copy_key)
-             OR EXISTS (SELECT FROM {purged} WHERE purged_key = copy_key) THEN
-            {done};
+          IF EXISTS (SELECT FROM {read_table} WHERE event_key BETWEEN {stem_range})
+             OR EXISTS (SELECT FROM {purged} WHERE purged_key BETWEEN {stem_range}) THEN
+            RETURN NULL;
           END IF;
         EXCEPTION WHEN OTHERS THEN
           NULL;
@@ -53,7 +53,7 @@ DECLARE
 -- A copy under a stand-in id has no time: it is parked, not published.
 BEGIN
     IF NOT ({wanted}) THEN
-      {done};
+      RETURN NULL;
     END IF;
     {assignments}
     IF {doubtful_key} THEN
@@ -66,12 +66,12 @@ BEGIN
   EXCEPTION WHEN OTHERS THEN
     INSERT INTO {read_table}
       (persistence_id, sequence_nr, payload, event_type, metadata, txid, ordering)
-    SELECT concat_ws(' ', {uncopied}, TG_RELID, {location}), place, {whole_row}, SQLERRM,
+    SELECT concat_ws(' ', {uncopied}, TG_RELID, NEW.ctid, NEW.xmin), place, {whole_row}, SQLERRM,
            'raw:', pg_current_xact_id(), place
     FROM {next_place} AS place;
-    {done};
+    RETURN NULL;
   END;{skip_moved}
-  copy_place := {next_place};
+  copy_place := {next_place};{note_place}
   {insert};
   INSERT INTO {read_table} ({copy_columns})
   VALUES (concat_ws(' ', {duplicate}, copy_place, left(copy_id, 200)), {number}, copy_payload,
@@ -84,49 +84,26 @@ BEGIN
 -- name: next_place
 nextval({sequence_name}::regclass)
 
--- name: copy_statement
--- An INSERT under an exception handler would take a transaction id for each statement. So a query
--- first evaluates every expression (num_nonnulls forces that), and gives each event its `ordering`.
--- After an unusual row or a conflict, the loop copies all rows with these same values; a row that is
--- already copied conflicts with its equal and stays one copy.
--- A trigger that was recreated by hand may lack the transition table. Relays stop then.
-DECLARE
-    copy_places bigint[]; copy_events bigint; copy_plain boolean; copy_count bigint;
-    copy_index integer := 0; new record;
-  BEGIN
-    BEGIN
-      SELECT array_agg(CASE WHEN wanted THEN nextval({sequence_name}::regclass) END),
-             count(*) FILTER (WHERE wanted),
-             bool_and(NOT wanted OR (num_nonnulls({value_names}) > 0 AND NOT ({doubtful_key})))
-      INTO copy_places, copy_events, copy_plain
-      FROM (SELECT {values} FROM {inserted} AS raw) AS events;
-    EXCEPTION WHEN undefined_table THEN
-      RETURN NULL;
-    WHEN OTHERS THEN
-      NULL;
-    END;
-    IF copy_plain THEN
-      {insert};
-    END IF;
-    FOR new IN SELECT * FROM {inserted} LOOP
-      copy_index := copy_index + 1;
-      {copy_row};
-    END LOOP;
-  END
+-- name: note_place
+-- {own_place} has the transaction's last number, for as long as its numbers are consecutive.
+PERFORM set_config({own_place}, CASE
+    WHEN coalesce(current_setting({own_place}, true), '') IN ('', (copy_place - 1)::text)
+    THEN copy_place::text ELSE 'overtaken' END, true)
 
--- name: insert_all
--- Returns if every event was inserted. Each scan of a transition table has the order of insertion.
-INSERT INTO {read_table} ({copy_columns})
-      SELECT stored_id, {number}, payload, tags, "timestamp", event_type, metadata, event_key,
-             binary_payload, pg_current_xact_id(), place
-      FROM (SELECT {values}, copy_places[row_number() OVER ()] AS place
-            FROM {inserted} AS raw) AS events
-      WHERE wanted
-      ON CONFLICT DO NOTHING;
-      GET DIAGNOSTICS copy_count = ROW_COUNT;
-      IF copy_count = copy_events THEN
-        RETURN NULL;
+-- name: at_commit
+-- Runs for each copy when its transaction commits, and so holds all of its locks. If another
+-- transaction has taken a number since this one's first, that one may have committed already, so the
+-- copy gets a new number. A copy of the table, as in a cloned schema, is left alone.
+IF TG_NAME = {commit_trigger} THEN
+    IF TG_RELID = to_regclass({read_table_name}) AND to_regclass({sequence_name}) IS NOT NULL THEN
+      IF current_setting({own_place}, true)
+         IS DISTINCT FROM pg_sequence_last_value({sequence_name}::regclass)::text THEN
+        copy_place := {next_place};
+        UPDATE {read_table} SET sequence_nr = copy_place, ordering = copy_place WHERE ctid = NEW.ctid;
       END IF;
+    END IF;
+    RETURN NULL;
+  END IF
 
 -- name: guard
 -- Returns from a copy of the trigger. The journal is known by its name, which survives a dump, or
@@ -168,7 +145,7 @@ INSERT INTO {read_table} ({copy_columns})
           copy_binary, pg_current_xact_id(), copy_place)
   ON CONFLICT DO NOTHING;
   IF FOUND THEN
-    {done};
+    RETURN NULL;
   END IF;
   PERFORM FROM {read_table} WHERE persistence_id = copy_id AND sequence_nr = {number}
     AND ({compared}) IS DISTINCT FROM ({compared_with});
@@ -179,10 +156,8 @@ INSERT INTO {read_table} ({copy_columns})
 -- name: note_repeat
 -- The row may be a new event whose id was used before. It gets a copy under a longer key that counts
 -- as purged, which relays skip and report. If that fails, the row is parked as a duplicate.
--- A statement trigger may have copied this very row already.
-PERFORM FROM {read_table} WHERE event_key = copy_key AND ordering = copy_place;
-    IF FOUND OR copy_key IS NULL THEN
-      {done};
+IF copy_key IS NULL THEN
+      RETURN NULL;
     END IF;
     BEGIN
       INSERT INTO {purged} (persistence_id, first_nr, last_nr, purged_key)
@@ -190,7 +165,7 @@ PERFORM FROM {read_table} WHERE event_key = copy_key AND ordering = copy_place;
       INSERT INTO {read_table} ({copy_columns})
       VALUES (copy_id, copy_place, copy_payload, copy_tags, copy_time, copy_type, copy_metadata,
               copy_key || int8send(copy_place), copy_binary, pg_current_xact_id(), copy_place);
-      {done};
+      RETURN NULL;
     EXCEPTION WHEN OTHERS THEN
       NULL;
     END

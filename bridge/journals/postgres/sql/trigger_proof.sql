@@ -30,7 +30,8 @@ WHERE NOT granted ORDER BY 2
 SELECT 'constraint ' || conname FROM pg_catalog.pg_constraint
 WHERE conrelid = %(oid)s AND contype IN ('c', 'f', 'x')
 UNION ALL
-SELECT 'trigger ' || tgname FROM pg_catalog.pg_trigger WHERE tgrelid = %(oid)s AND NOT tgisinternal
+SELECT 'trigger ' || tgname FROM pg_catalog.pg_trigger
+WHERE tgrelid = %(oid)s AND NOT tgisinternal AND tgname <> %(ours)s
 UNION ALL
 SELECT 'rule ' || rulename FROM pg_catalog.pg_rewrite WHERE ev_class = %(oid)s
 UNION ALL

@@ -63,8 +63,9 @@ WHERE {since}
  FROM {journal} AS source, LATERAL (SELECT {number} AS nr OFFSET 0) AS known WHERE {stored})
 
 -- name: number_by_key
-coalesce((SELECT min(first_nr) FROM {purged} WHERE purged_key = source.event_key),
-         (SELECT min(sequence_nr) FROM {outbox} AS copied WHERE copied.event_key = source.event_key))
+(SELECT coalesce((SELECT min(first_nr) FROM {purged} WHERE purged_key = own_key),
+                 (SELECT min(sequence_nr) FROM {outbox} AS copied WHERE copied.event_key = own_key))
+ FROM (SELECT {known_key} AS own_key OFFSET 0) AS found)
 
 -- name: with_new_copies
 -- Keeps the server from hashing the payloads of other entities.
@@ -129,8 +130,9 @@ CASE WHEN EXISTS (SELECT FROM {purged} AS noted
 SELECT persistence_id::text, first_nr, last_nr FROM {purged} WHERE {entities}
 
 -- name: last_trimmed
--- An operator may delete the oldest rows for events without sequence numbers, whose numbers rise.
-SELECT greatest(min(first_nr) - 1, 0) FROM {purged}
+-- The notes of events without sequence numbers go with their rows, and one row has the highest number
+-- among them. An operator may have deleted the oldest notes, too.
+SELECT greatest(min(first_nr) - 1, max(first_nr) FILTER (WHERE purged_key = ''), 0) FROM {purged}
 
 -- name: purged_and_deleted
 -- Purged events whose journal rows were deleted: between two rows of an entity, after its last row,

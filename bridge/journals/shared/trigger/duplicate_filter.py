@@ -1,4 +1,4 @@
-"""Drop events that reach the outbox a second time, after their first copy was purged.
+"""Find the copies that have the sequence number of an event whose first copy was purged.
 
 That happens when a journal row moves between partitions, or is deleted and inserted again. With
 concurrent writers it can only be detected when the copy is read. One query for each event would
@@ -7,15 +7,21 @@ sequence number higher than all seen so far is new as well.
 
 An entity whose events were committed out of order can defeat this. The relay's dedupe window covers
 that case for as long as it holds the entity.
+
+Such a copy is dropped if it equals the first. Otherwise it is parked: the application may have
+deleted a stream and begun it again.
 """
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import filterfalse
 from operator import itemgetter
+from statistics import median
 from typing import Protocol
 
-from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.model.rows import JournalRow, Page, RowKey, UnreadableRow
+from bridge.core.relay.dedupe import REUSED_NUMBER
+from bridge.journals.shared.trigger.purged_keys import EventDigest
 
 __all__ = ["DuplicateFilter", "PurgedEvents"]
 
@@ -32,6 +38,15 @@ class PurgedEvents(Protocol):
     def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         """Return the events that were purged."""
 
+    def digests(self, events: Collection[RowKey]) -> Sequence[EventDigest]:
+        """Return the digests of the copies that these events have now."""
+
+    def last_purged(self) -> Sequence[EventDigest]:
+        """Return the digests of the copies that were purged last."""
+
+    def moves_rows(self) -> bool:
+        """Return whether the trigger also copies rows that move between partitions."""
+
 
 class DuplicateFilter:
     """Filters the rows of one reader, from its `attach` on."""
@@ -41,16 +56,41 @@ class DuplicateFilter:
         self._heads: dict[str, int] = {}
 
     def filtered(self, page: Page) -> Page:
-        """Return the page with the rows that `without` leaves, and the keys of the others.
-
-        The earlier payload is gone, so a repeated row cannot be told from a reused key.
-        """
-        rows = self.without(page.rows)
-        if rows is page.rows:
+        """Return the page without its repeated rows, whose keys it lists instead."""
+        new = self.without(page.rows)
+        if new is page.rows:
             return page
-        kept = {row[:2] for row in rows}
-        repeated = [RowKey(*row[:2]) for row in page.rows if row[:2] not in kept]
+        reused = {RowKey(*row[:2]) for row in page.rows}.difference(row[:2] for row in new)
+        equal = self._equal_to_purged(reused)
+        rows = [
+            UnreadableRow.of(row, REUSED_NUMBER)
+            if row[:2] in reused and not isinstance(row, UnreadableRow)
+            else row
+            for row in page.rows
+            if row[:2] not in equal
+        ]
+        repeated = [RowKey(*row[:2]) for row in page.rows if row[:2] in equal]
         return replace(page, rows=rows, repeated=repeated)
+
+    def _equal_to_purged(self, events: Collection[RowKey]) -> set[RowKey]:
+        """Return the events whose copies repeat the purged ones.
+
+        Only the last purged events have digests. A partitioned table moves older rows as a matter
+        of routine, as when a stream is archived. Those keep their time, unlike new events.
+        """
+        purged, copies = self._purged.last_purged(), self._purged.digests(events)
+        contents = {event[:3] for event in purged}
+        equal = {RowKey(*copy[:2]) for copy in copies if copy[:3] in contents}
+        if len(equal) < len(events) and self._purged.moves_rows():
+            known = {event[:2] for event in purged}
+            times = [event.timestamp_ms or 0 for event in purged]
+            usual_ms = median(times) if times else float("inf")
+            equal.update(
+                RowKey(*copy[:2])
+                for copy in copies
+                if copy[:2] not in known and (copy.timestamp_ms or 0) <= usual_ms
+            )
+        return equal
 
     def without(self, rows: Sequence[JournalRow]) -> Sequence[JournalRow]:
         """Return the rows whose events were not purged before; `rows` itself if none was."""

@@ -15,14 +15,27 @@ from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.purged_keys import appended, keys_in
+from bridge.journals.shared.trigger.purged_keys import DIGESTS, EventDigest, appended, keys_in
 from bridge.journals.shared.trigger.renumbering import Renumbering
 
-__all__ = ["PURGE_ROWS", "PurgeScan", "ScanningOutbox", "SqlOutbox", "released_positions"]
+__all__ = [
+    "FORGET_ROWS",
+    "PURGE_ROWS",
+    "SMALL_TABLE",
+    "PurgeScan",
+    "ScanningOutbox",
+    "SqlOutbox",
+    "released_positions",
+]
 
 PURGE_ROWS = 2_000
 """Rows deleted by one transaction, which then takes some tens of milliseconds."""
 
+FORGET_ROWS = 50_000
+"""Keys that one scan of the journal finds for deletion."""
+
+SMALL_TABLE = 10_000
+"""A journal with more rows is compared with the keys only if it has fewer rows than keys."""
 
 Released = TypeVar("Released")
 Key = TypeVar("Key")
@@ -51,6 +64,13 @@ class SqlOutbox(LazyConnection[Handle]):
         with self._session() as conn:
             enough = self._run(conn, "row_after", rows=self._kept)
             return self._state.checkpoint(conn) if enough else None
+
+    def forget(self) -> bool:
+        """Delete keys of published rows that are gone; return whether there may be more.
+
+        Only a trigger that numbers the events keeps a key for each of them.
+        """
+        return False
 
     def purged_keys(self) -> list[RowKey]:
         """Return the keys of the events that were purged last, oldest first."""
@@ -103,6 +123,12 @@ class SqlOutbox(LazyConnection[Handle]):
         """Record the keys of the deleted rows, in the deleting transaction and in their order."""
         stored = partial(self._outbox_state.get, conn)
         for key, value in appended(stored, keys).items() if keys else ():
+            self._outbox_state.put(conn, key, value)
+
+    def _keep_digests(self, conn: Handle, digests: Sequence[EventDigest]) -> None:
+        """Do as `_keep_keys` for the digests of events with sequence numbers of their own."""
+        stored = partial(self._outbox_state.get, conn)
+        for key, value in appended(stored, digests, DIGESTS).items() if digests else ():
             self._outbox_state.put(conn, key, value)
 
     def _released(self, conn: Handle) -> tuple[list[str], frozenset[ParkedRange]]:

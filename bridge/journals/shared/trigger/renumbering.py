@@ -19,7 +19,7 @@ from bridge.core.model.rows import JournalRow, Page, RowKey, with_fields
 from bridge.core.relay.effects import Attached
 from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
-from bridge.journals.ports.outbox import Outbox, PurgeCheckpoint
+from bridge.journals.ports.outbox import KeyedOutbox, PurgeCheckpoint
 from bridge.journals.ports.verify import Numbers, SourceEvent, VerifySource
 
 __all__ = ["RenumberedOutbox", "RenumberedReader", "RenumberedSource", "Renumbering", "renumbered"]
@@ -165,7 +165,7 @@ def _keys(keys: Iterable[RowKey], numbers: Renumbering) -> list[RowKey]:
 class RenumberedOutbox:
     """An `Outbox` that keeps the copies of parked events, which it knows by other numbers."""
 
-    def __init__(self, outbox: Outbox, load: Callable[[], Renumbering | None]) -> None:
+    def __init__(self, outbox: KeyedOutbox, load: Callable[[], Renumbering | None]) -> None:
         self._outbox = outbox
         self._load = load
 
@@ -191,6 +191,9 @@ class RenumberedOutbox:
 
     def purge(self) -> bool:
         return self._outbox.purge()
+
+    def forget(self) -> bool:
+        return self._outbox.forget()
 
     def close(self) -> None:
         self._outbox.close()

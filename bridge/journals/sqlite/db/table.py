@@ -7,6 +7,7 @@ from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
+from bridge.journals.shared.trigger.purged_keys import digested_names
 from bridge.journals.sqlite.db.column_sql import expressions, quoted
 from bridge.layouts import LAYOUTS, Layout
 
@@ -122,6 +123,7 @@ class SqliteTable:
         fragments = named_statements("bridge.journals.sqlite", "read")
         utf8 = fragments["utf8"].format
         key = fragments["key"].format(id_bytes=utf8(value="persistence_id"))
+        digested = [f"CAST({quoted(name)} AS BLOB)" for name in digested_names(self.layout)]
         raw_key = [f"raw_{i}" for i in range(len(self.layout.key))]
         return {
             "journal": self.source,
@@ -129,6 +131,7 @@ class SqliteTable:
             "journal_table": quoted(self.table),
             "read_table": quoted(self.read_table),
             "has_no_copy": fragments["has_no_copy"].format(read_table=quoted(self.read_table)),
+            "digest": fragments["digest"].format(values=", ".join(digested)),
             "is_repeat": fragments["is_repeat"],
             "key": key,
             "key_bytes": utf8(value=key),

@@ -20,6 +20,7 @@ from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, IdReuseDetector, SentinelEvent
 from bridge.journals.shared.restores.witness import REANCHOR, Witness
+from bridge.journals.shared.trigger.purged_keys import digests_in
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -29,8 +30,8 @@ from bridge.journals.sqlite.db.connection import (
 )
 from bridge.journals.sqlite.db.durability import flush_files
 from bridge.journals.sqlite.db.pages import SqlitePageReader
-from bridge.journals.sqlite.db.state import SqliteState
-from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.db.state import SqliteState, read_state
+from bridge.journals.sqlite.db.table import OUTBOX, SqliteTable
 from bridge.journals.sqlite.setup.inspect import inspect
 from bridge.journals.sqlite.setup.trigger_check import audit, is_audited, schema_version
 
@@ -185,11 +186,19 @@ class SqliteJournal:
         self._make_durable()
         end, repeated = position.after_row(rows[-1].place), {}
         if self._table.install is not None:
-            bounds = {"after": position.after, "last": end.after}
-            found = conn.execute(self._table.sql("read", "repeats"), bounds)
-            repeated = {id_: RowKey(pid, number) for id_, pid, number in found}
+            repeated = self._repeated(conn, position.after, end.after)
             rows = [row for row in rows if row.place[0] not in repeated] if repeated else rows
         return Page(rows, position, end, drained=not more, repeated=[*repeated.values()])
+
+    def _repeated(self, conn: sqlite3.Connection, after: int, last: int) -> dict[int, RowKey]:
+        """Return the keys of the copies that equal a purged event, by id. The others are parked."""
+        bounds = {"after": after, "last": last}
+        found = conn.execute(self._table.sql("read", "repeats"), bounds).fetchall()
+        purged = digests_in(read_state(conn, "", OUTBOX)) if found else ()
+        known = {event[:3] for event in purged}
+        return {
+            id_: RowKey(pid, nr) for id_, pid, nr, digest in found if (pid, nr, digest) in known
+        }
 
     def _require_not_reset(self, conn: sqlite3.Connection, position: SequencePosition) -> None:
         """Refuse ids that have restarted: they would be below the cursor, and never be read."""

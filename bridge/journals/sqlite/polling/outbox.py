@@ -15,6 +15,7 @@ from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.trigger.purge import PURGE_ROWS, SqlOutbox
+from bridge.journals.shared.trigger.purged_keys import EventDigest
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -37,6 +38,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         self._url = target.url
         self._page = table.sql("outbox", "page")
         self._note = table.sql("outbox", "note")
+        self._digests = table.sql("outbox", "page_digests")
         self._path = path_of(target.url)
         self._file: tuple[int, int] | None = None
         self._after = 0
@@ -56,7 +58,9 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             conn.execute(_sql("forget_page"))
             conn.execute(self._page, params)
             rows, end = conn.execute(_sql("page_end")).fetchone()
-            for statement in (_sql("leave_waiting"), self._note, _sql("delete")):
+            conn.execute(_sql("leave_waiting"))
+            self._keep_digests(conn, list(map(EventDigest._make, conn.execute(self._digests))))
+            for statement in (self._note, _sql("delete")):
                 conn.execute(statement)
             self._keep_keys(conn, [RowKey(*key) for key in self._run(conn, "page_keys")])
         self._after = end or self._after

@@ -27,8 +27,8 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 -- A row that is deleted and reinserted stays one event, also with OR REPLACE and after its copy was
 -- purged. A row without a usable key, or with another event's key, gets a stand-in id. That id is a
 -- blob, which equals no event's id.
--- A row with the key of a purged event may be another event, since the earlier payload is gone. It
--- leaves a note, which relays report and drop.
+-- A row with the key of a purged event may be another event. It leaves a note, which relays drop if it
+-- has the purged event's digest, and park otherwise.
 -- The installed trigger is compared with this text, so a change to it needs a new format.
 CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table}
 WHEN {is_event}

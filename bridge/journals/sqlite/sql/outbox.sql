@@ -56,5 +56,9 @@ ON CONFLICT (persistence_id, first_nr) DO UPDATE SET last_nr = excluded.last_nr
 -- name: page_keys
 SELECT published_id, published_nr FROM temp.bridge_page ORDER BY ordering
 
+-- name: page_digests
+SELECT CAST(persistence_id AS TEXT), {number}, {digest}, NULL FROM bridge_outbox
+WHERE ordering IN (SELECT ordering FROM temp.bridge_page) AND NOT {is_repeat} ORDER BY ordering
+
 -- name: delete
 DELETE FROM bridge_outbox WHERE ordering IN (SELECT ordering FROM temp.bridge_page)

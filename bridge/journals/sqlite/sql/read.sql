@@ -38,8 +38,11 @@ NOT EXISTS (SELECT 1 FROM {read_table} AS copied
 -- The trigger's note of a row with the key of a purged event: this prefix, 16 digits and the id.
 (typeof(persistence_id) = 'blob' AND CAST(persistence_id AS TEXT) GLOB 'bridge-invalid-key:repeated/*')
 
+-- name: digest
+bridge_digest({values})
+
 -- name: repeats
-SELECT ordering, substr(CAST(persistence_id AS TEXT), 45), {number} FROM {read_table}
+SELECT ordering, substr(CAST(persistence_id AS TEXT), 45), {number}, {digest} FROM {read_table}
 WHERE ordering > :after AND ordering <= :last AND {is_repeat}
 
 -- name: page

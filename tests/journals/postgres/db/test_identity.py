@@ -49,9 +49,7 @@ def test_waiting_rows_keep_their_order_in_reused_space(application: MakeApplicat
     with app.conn.transaction():
         app.run(ADD, "a", "2")
         app.run(ADD, "a", "3")
-    with capture_logs() as logs:
-        app.init()
-    assert "name a rising column" in logs[0]["hint"]
+    app.init()
     assert payloads(Reading(app).poll()) == ["1", "2", "3"]
 
 

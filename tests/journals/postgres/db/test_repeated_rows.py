@@ -35,16 +35,11 @@ def _deletable(app: Application) -> int:
         return sum(bool(row.numbers) for row in rows.old_rows(10))
 
 
-@pytest.mark.parametrize(
-    ("ddl", "level"),
-    [(PLAIN, "row"), (PLAIN, "statement"), (DEBEZIUM, "row")],
-    ids=["row", "statement", "partitioned"],
-)
+@pytest.mark.parametrize("ddl", [PLAIN, DEBEZIUM], ids=["plain", "partitioned"])
 def test_a_repeated_row_is_reported_and_kept_before_and_after_a_purge(
-    application: MakeApplication, ddl: str, level: str
+    application: MakeApplication, ddl: str
 ) -> None:
     app = application(ddl, "debezium-outbox", "outbox")
-    app.table = replace(app.table, trigger=level)
     app.init()
     reading = Reading(app)
     app.run(_add(1))

@@ -1,12 +1,15 @@
-"""Detect a new event that the binary log shows as an update of an older row.
+"""Find a new event that the binary log shows as an update of an older row.
 
 `REPLACE` deletes the row that has the same unique key, and inserts the new one. But the server logs
 both as one update, and so it does for ``INSERT … ON DUPLICATE KEY UPDATE``. The log cannot tell
-these from an UPDATE that renumbers published rows, so the row is reported, and not published.
+these from an UPDATE that renumbers published rows. A row with a new event id is a new event,
+however it got that id.
 """
 
 import zlib
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from io import BytesIO
 
 from bridge.journals.mysql.binlog.events.compression import InflatedBody
 from bridge.journals.mysql.binlog.events.table_map import logged_columns
@@ -25,6 +28,9 @@ UPDATE_ROWS = (24, 31, 167, 170)
 _WITH_EXTRA_DATA = (31, 170)
 _COMPRESSED = (167, 170)
 _MAX_ID_BYTES = 65_536
+_WRITE_ROWS_V1 = 23
+_TWO_BYTES = b"\xfc"
+"""Starts a packed integer of two bytes."""
 
 _Image = Sequence[tuple[bool, ValueReader]]
 """For each column in a row image: whether it is the event id, and how to read or skip it."""
@@ -44,31 +50,33 @@ class ReplacedRows:
         self._described: tuple[bytes, bytes, bytes] | None = None
         self._images: tuple[_Image, _Image] = ((), ())
 
-    def has_new_id(self, event: BinlogEvent, description: bytes) -> bool:
-        """Return whether an update gives a row another event id; arguments as for `RowDecoder`.
+    def as_insert(self, event: BinlogEvent, description: bytes) -> BinlogEvent | None:
+        """Return an insert of the rows that got another event id; None if none did.
 
-        An update that cannot be decoded does not count. An insert of that table stops the relay.
+        The arguments are as for `RowDecoder.rows`, which can read the result. An update that
+        cannot be decoded does not count. An insert of that table stops the relay.
         """
         try:
-            before, after = self._read_header(event, description)
-            if not all(any(is_id for is_id, _ in image) for image in (before, after)):
-                return False
             body, end = event.body, event.end
+            bitmap_bytes = skip_to_bitmaps(event, has_extra_data=event.kind in _WITH_EXTRA_DATA)
+            bitmaps = body.read(bitmap_bytes), body.read(bitmap_bytes)
+            before, after = self._images_of(description, *bitmaps)
+            if not all(any(is_id for is_id, _ in image) for image in (before, after)):
+                return None
             if event.kind in _COMPRESSED:
                 body = inflated = InflatedBody(body.read, end - body.tell())
                 end = inflated.end
-            while body.tell() < end:
-                if _id_in(body, before) != _id_in(body, after):
-                    return True
+            rows = _rows_with_new_id(body, end, before, after)
         except (ValueError, LookupError, zlib.error):
-            pass
-        return False
+            return None
+        if not rows:
+            return None
+        columns = (bitmap_bytes * 8).to_bytes(2, "little")
+        data = bytes(event.post_header - 6) + _TWO_BYTES + columns + bitmaps[1] + rows
+        return replace(event, kind=_WRITE_ROWS_V1, body=BytesIO(data), end=len(data))
 
-    def _read_header(self, event: BinlogEvent, description: bytes) -> tuple[_Image, _Image]:
-        """Skip to the first row, and return the columns of its two images."""
-        body = event.body
-        bitmap_bytes = skip_to_bitmaps(event, has_extra_data=event.kind in _WITH_EXTRA_DATA)
-        before, after = body.read(bitmap_bytes), body.read(bitmap_bytes)
+    def _images_of(self, description: bytes, before: bytes, after: bytes) -> tuple[_Image, _Image]:
+        """Return the columns of a row's two images, from their bitmaps."""
         if self._described != (description, before, after):
             self._images = self._image(description, before), self._image(description, after)
             self._described = (description, before, after)
@@ -84,6 +92,36 @@ class ReplacedRows:
             for index, column in enumerate(columns)
             if present >> index & 1
         ]
+
+
+def _rows_with_new_id(body: Body, end: int, before: _Image, after: _Image) -> bytes:
+    """Read pairs of row images, and return the second of each pair that has two event ids."""
+    rows = bytearray()
+    while body.tell() < end:
+        old_id, image = _id_in(body, before), _Recorded(body)
+        if _id_in(image, after) != old_id:
+            rows += image.data
+    return bytes(rows)
+
+
+class _Recorded:
+    """A `Body` that keeps the bytes that were read or skipped."""
+
+    def __init__(self, body: Body) -> None:
+        self._body = body
+        self.data = bytearray()
+
+    def read(self, size: int, /) -> bytes:
+        data = self._body.read(size)
+        self.data += data
+        return data
+
+    def seek(self, size: int, _whence: int, /) -> int:
+        self.read(size)
+        return self.tell()
+
+    def tell(self) -> int:
+        return self._body.tell()
 
 
 def _id_in(body: Body, image: _Image) -> Value:

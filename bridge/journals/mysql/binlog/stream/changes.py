@@ -121,7 +121,7 @@ class Interpreter:
         decoder: without one, inserts have no rows.
         side_effect: takes a statement and its session's database, and returns how it may have
             inserted into the table. Without it, none is unreadable.
-        replaced: without it, no update is reported.
+        replaced: without it, no update is an event.
     """
 
     def __init__(
@@ -151,7 +151,7 @@ class Interpreter:
         if kind in _WRITE_ROWS:
             return self._inserts(event, with_rows=with_rows)
         if kind in UPDATE_ROWS:
-            return self._updates(event)
+            return self._updates(event, with_rows=with_rows)
         if kind in _BEGINS:
             return self._begins(event)
         if kind in _QUERIES:
@@ -180,6 +180,9 @@ class Interpreter:
         description = self._descriptions.get(event.body.read(6))
         if description is None:
             return None
+        return self._decoded(event, description, with_rows=with_rows)
+
+    def _decoded(self, event: BinlogEvent, description: bytes, *, with_rows: bool) -> InsertEntry:
         if self._decoder is None:
             return InsertEntry([])
         try:
@@ -187,17 +190,15 @@ class Interpreter:
         except UnreadableError as e:
             return InsertEntry([], e)
 
-    def _updates(self, event: BinlogEvent) -> InsertEntry | None:
+    def _updates(self, event: BinlogEvent, *, with_rows: bool) -> InsertEntry | None:
         """Return an entry for each update of the table, so that all streams count the same."""
         description = self._descriptions.get(event.body.read(6))
         if description is None:
             return None
-        if self._replaced is None or not self._replaced.has_new_id(event, description):
+        insert = self._replaced.as_insert(event, description) if self._replaced else None
+        if insert is None:
             return InsertEntry([])
-        how = f"a row got a new {self._replaced.id_column} in an update, as REPLACE logs it"
-        error = UnreadableError(f"journal {self.display_name}: {how}", code="log-unreadable")
-        prevention = "Let the application DELETE the old row and then INSERT, or use the trigger"
-        return InsertEntry([], error, SideEffect(how, stops=False, prevention=prevention))
+        return self._decoded(insert, description, with_rows=with_rows)
 
     def _begins(self, event: BinlogEvent) -> BeginEntry:
         if event.kind == _MARIADB_GTID:

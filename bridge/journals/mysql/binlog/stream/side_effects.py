@@ -35,14 +35,12 @@ class SideEffect(NamedTuple):
         if_dropped: it is harmless unless a later statement has dropped a trigger.
         is_remote: it writes to another database, and nothing points to the journal. Tools such as
             pt-table-checksum do that routinely, so it is only logged.
-        prevention: what avoids the next one.
     """
 
     how: str
     stops: bool
     if_dropped: bool = False
     is_remote: bool = False
-    prevention: str = "Sessions that write should use binlog_format = ROW"
 
 
 def side_effect(

@@ -340,7 +340,7 @@ class Transactions:
                 _log.info("events_possibly_missed", **fields)
             else:
                 self.may_have_missed = True
-                hint = f"{_VERIFY}. {effect.prevention}"
+                hint = f"{_VERIFY}. Sessions that write should use binlog_format = ROW"
                 report_loss(_log.warning, LossCause.STATEMENT, **fields, hint=hint)
 
     def _drops_follow(self, after: GtidState) -> bool:
