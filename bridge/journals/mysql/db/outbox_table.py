@@ -96,7 +96,7 @@ def _sees_all_tables(session: MysqlSession) -> bool:
     """Return whether the user has a privilege on the whole database, also through a role."""
     try:
         return session.refusal(load(_FILE, "try_database_privilege"), [_DENIED]) is None
-    except SetupError as e:
+    except BridgeError as e:
         if e.code != "journal-unfit":  # that is the missing table
             raise
         return True
