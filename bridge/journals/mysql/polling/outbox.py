@@ -22,7 +22,7 @@ from bridge.journals.mysql.db.table import OUTBOX, MysqlTable, quoted
 from bridge.journals.mysql.polling.gone_rows import GoneRows
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
-from bridge.journals.shared.trigger.purged_keys import EventDigest, digested_names, digests_in
+from bridge.journals.shared.trigger.purged_keys import CopyDigest, digested_names, digests_in
 from bridge.layouts import Layout
 
 __all__ = ["MysqlOutbox", "MysqlPurgedEvents"]
@@ -92,7 +92,7 @@ class MysqlOutbox(ScanningOutbox[MysqlSession, GapsPosition, int]):
         if self._table.layout.sequence_nr:
             statement = self._sql.get("outbox", "digests_by_id", digest=_digest(self._table.layout))
             found = session.rows(statement, {"ids": ids})
-            self._keep_digests(session, list(map(EventDigest._make, found)))
+            self._keep_digests(session, list(map(CopyDigest._make, found)))
         self._run(session, "delete", ids=ids)
         self._keep_keys(session, list(rows.values()))
 
@@ -167,11 +167,11 @@ class MysqlPurgedEvents:
         found = self._session.rows(self._among, {"events": json.dumps(list(events))})
         return [RowKey(pid, int(nr)) for pid, nr in found]
 
-    def digests(self, events: Collection[RowKey]) -> Sequence[EventDigest]:
+    def digests(self, events: Collection[RowKey]) -> Sequence[CopyDigest]:
         found = self._session.rows(self._digests, {"events": json.dumps(list(events))})
-        return list(map(EventDigest._make, found))
+        return list(map(CopyDigest._make, found))
 
-    def last_purged(self) -> Sequence[EventDigest]:
+    def last_purged(self) -> Sequence[CopyDigest]:
         return digests_in(read_state(self._session, "", OUTBOX))
 
     def moves_rows(self) -> bool:

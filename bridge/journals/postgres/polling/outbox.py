@@ -35,7 +35,7 @@ from bridge.journals.shared.trigger.purge import (
     PurgeScan,
     ScanningOutbox,
 )
-from bridge.journals.shared.trigger.purged_keys import EventDigest, digested_names, digests_in
+from bridge.journals.shared.trigger.purged_keys import CopyDigest, digested_names, digests_in
 
 __all__ = ["PostgresOutbox", "PostgresPurgedEvents"]
 
@@ -80,7 +80,7 @@ class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey])
             txid, ordering, rows, keys = row or (*scan.last, 0, None)
             self._keep_keys(conn, [RowKey(*key[:2]) for key in keys or ()])
             if self._table.layout.sequence_nr:
-                self._keep_digests(conn, list(map(EventDigest._make, keys or ())))
+                self._keep_digests(conn, list(map(CopyDigest._make, keys or ())))
         scan.after = (txid, ordering)
         return bool(rows == PURGE_ROWS)
 
@@ -204,12 +204,12 @@ class PostgresPurgedEvents:
         params = {"pids": list(pids), "numbers": list(numbers)}
         return list(map(RowKey._make, self._conn.execute(self._among, params)))
 
-    def digests(self, events: Collection[RowKey]) -> Sequence[EventDigest]:
+    def digests(self, events: Collection[RowKey]) -> Sequence[CopyDigest]:
         pids, numbers = zip(*events, strict=True)
         params = {"pids": list(pids), "numbers": list(numbers)}
-        return list(map(EventDigest._make, self._conn.execute(self._digests, params)))
+        return list(map(CopyDigest._make, self._conn.execute(self._digests, params)))
 
-    def last_purged(self) -> Sequence[EventDigest]:
+    def last_purged(self) -> Sequence[CopyDigest]:
         state = PostgresState(("", self._table.read_table), self._table)
         return digests_in(state.get_all(self._conn))
 

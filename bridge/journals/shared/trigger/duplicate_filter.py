@@ -21,7 +21,7 @@ from typing import Protocol
 
 from bridge.core.model.rows import JournalRow, Page, RowKey, UnreadableRow
 from bridge.core.relay.dedupe import REUSED_NUMBER
-from bridge.journals.shared.trigger.purged_keys import EventDigest
+from bridge.journals.shared.trigger.purged_keys import CopyDigest
 
 __all__ = ["DuplicateFilter", "PurgedEvents"]
 
@@ -38,10 +38,10 @@ class PurgedEvents(Protocol):
     def among(self, events: Collection[RowKey]) -> Collection[RowKey]:
         """Return the events that were purged."""
 
-    def digests(self, events: Collection[RowKey]) -> Sequence[EventDigest]:
+    def digests(self, events: Collection[RowKey]) -> Sequence[CopyDigest]:
         """Return the digests of the copies that these events have now."""
 
-    def last_purged(self) -> Sequence[EventDigest]:
+    def last_purged(self) -> Sequence[CopyDigest]:
         """Return the digests of the copies that were purged last."""
 
     def moves_rows(self) -> bool:

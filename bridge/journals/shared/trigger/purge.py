@@ -15,7 +15,7 @@ from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
 from bridge.journals.shared.lazy_connection import Handle, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.purged_keys import DIGESTS, EventDigest, appended, keys_in
+from bridge.journals.shared.trigger.purged_keys import DIGESTS, CopyDigest, appended, keys_in
 from bridge.journals.shared.trigger.renumbering import Renumbering
 
 __all__ = [
@@ -125,7 +125,7 @@ class SqlOutbox(LazyConnection[Handle]):
         for key, value in appended(stored, keys).items() if keys else ():
             self._outbox_state.put(conn, key, value)
 
-    def _keep_digests(self, conn: Handle, digests: Sequence[EventDigest]) -> None:
+    def _keep_digests(self, conn: Handle, digests: Sequence[CopyDigest]) -> None:
         """Do as `_keep_keys` for the digests of events with sequence numbers of their own."""
         stored = partial(self._outbox_state.get, conn)
         for key, value in appended(stored, digests, DIGESTS).items() if digests else ():

@@ -22,7 +22,7 @@ from bridge.layouts import Layout
 
 __all__ = [
     "DIGESTS",
-    "EventDigest",
+    "CopyDigest",
     "PurgedKey",
     "ReaderWithPurgedKeys",
     "appended",
@@ -43,7 +43,7 @@ class PurgedKey(RowKey):
     __slots__ = ()
 
 
-class EventDigest(NamedTuple):
+class CopyDigest(NamedTuple):
     """A copy's key, the database's digest of its `digested_names`, and its time."""
 
     persistence_id: str
@@ -83,9 +83,9 @@ def keys_in(rows: Mapping[str, str]) -> list[RowKey]:
     return [PurgedKey(*key) for key in _entries(rows, _KEYS)]
 
 
-def digests_in(rows: Mapping[str, str]) -> list[EventDigest]:
+def digests_in(rows: Mapping[str, str]) -> list[CopyDigest]:
     """Return the digests of the events that were purged last, oldest first."""
-    return list(map(EventDigest._make, _entries(rows, DIGESTS)))
+    return list(map(CopyDigest._make, _entries(rows, DIGESTS)))
 
 
 def _entries(rows: Mapping[str, str], ring: str) -> list[list[Any]]:

@@ -15,7 +15,7 @@ from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.trigger.purge import PURGE_ROWS, SqlOutbox
-from bridge.journals.shared.trigger.purged_keys import EventDigest
+from bridge.journals.shared.trigger.purged_keys import CopyDigest
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -59,7 +59,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             conn.execute(self._page, params)
             rows, end = conn.execute(_sql("page_end")).fetchone()
             conn.execute(_sql("leave_waiting"))
-            self._keep_digests(conn, list(map(EventDigest._make, conn.execute(self._digests))))
+            self._keep_digests(conn, list(map(CopyDigest._make, conn.execute(self._digests))))
             for statement in (self._note, _sql("delete")):
                 conn.execute(statement)
             self._keep_keys(conn, [RowKey(*key) for key in self._run(conn, "page_keys")])
