@@ -85,7 +85,7 @@ class Ended:
 
     @property
     def work_code(self) -> int:
-        """Its exit code; 0 if it has done its work, and failed only for an open report of a loss."""
+        """Its exit code; 0 if it has failed only because a report of a loss is open."""
         if self.out.startswith('{\n  "app"') and '"losses"' in self.out:  # `status --json`
             found = self.json["journals"]
             has_loss = any(one["losses"] for one in found)

@@ -14,7 +14,7 @@ from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError
 from bridge.journals.mysql.db.backfill import MysqlBackfill
-from bridge.journals.mysql.db.durability import make_durable
+from bridge.journals.mysql.db.durability import SemiSyncBarrier, make_durable
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
 from bridge.journals.mysql.db.purged_numbers import purged_numbers
@@ -86,6 +86,8 @@ class MysqlDatabase:
         self._state = MysqlState(target.relay, table.table)
         self._witness = Witness(self._state, shard=options.shard.number)
         self._writes_checkpoint = options.writes_checkpoint and table.install == "outbox"
+        waits = options.writes_checkpoint and target.standbys == "synchronous"
+        self._replica = SemiSyncBarrier(target.relay, is_wanted=waits)
         self._open: _Open | None = None
         self._system = ""
         self._timeline: int | None = None
@@ -230,6 +232,8 @@ class MysqlDatabase:
         self._server = ()
         require_primary(session, self._timeline, role)
         make_durable(session, self._state.relay, by_commit=bool(commit_flushes))
+        if not commit_flushes:  # else that commit has waited for the replica
+            self._replica.wait(session)
         if gtids is None:  # MySQL may show a row before its GTID, so it is asked after the commit
             return self._state.log_position(session)
         return str(gtids) or None
