@@ -138,6 +138,7 @@ def _return_to_the_poller(page, outbox, shell, relays, *, deletes):
     assert "1 event parked and not published" in shell.run(uninstall, succeeds=False)
     [entity] = json.loads(shell.run("bridge dlq list --json 2>/dev/null"))["outbox"]["parked"]
     shell.run(f"bridge dlq discard parked {entity['first']}")
+    shell.run(re.search(r"`(bridge acknowledge .*?)`", steps)[1])
 
     event = {"topic": outbox.topic, "key": "slow", "body": '{"n": 0}'}
     with closing(outbox.engine.connect()) as slow:
