@@ -27,7 +27,8 @@ def migrate(names: Names) -> MigrationSteps:
     So an `init` that was interrupted after it has replaced the trigger is completed by the next.
     """
     predates_format_4 = sql.SQL(_statement(names, "predates_format_4"))
-    afterwards = [*_add_event_keys(names), _locate_saved_rows(names)]
+    has_copies = names.table.install == "outbox"
+    afterwards = [*_add_event_keys(names), _locate_saved_rows(names)] if has_copies else []
     return MigrationSteps(note_unchecked(names, predates_format_4), afterwards)
 
 

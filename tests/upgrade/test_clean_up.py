@@ -132,10 +132,11 @@ def test_this_release_goes_on_after_the_purges_of_1_0_0(request, released, tmp_p
     outbox = PolledOutbox(tmp_path, url_of(request, "mariadb"), kafka.bootstrap_servers, app)
     old = partial(run_released, released, outbox.bridge)
     outbox.configure_for(log=False, delete_after_ms=0)
-    old("init")
-    for relay in (old, old, outbox.bridge.run, outbox.bridge.run):
-        outbox.add("a", "b")
-        relay("relay", "--until-caught-up")
+    for run in (old, outbox.bridge.run):
+        run("init")
+        for _ in range(2):
+            outbox.add("a", "b")
+            run("relay", "--until-caught-up")
     assert outbox.sql("SELECT count(*) FROM bridge_purged") != [(0,)]
     assert outbox.sql("SELECT value FROM bridge_state WHERE `key` = 'purged_numbers'")
     assert left_by_clean_up(outbox) == []

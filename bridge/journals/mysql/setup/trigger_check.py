@@ -13,6 +13,7 @@ from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, STATE_TABLE, Mysq
 from bridge.journals.mysql.setup.trigger_definitions import (
     LABEL_PREFIX,
     UNCOPIED,
+    compares_payloads_only,
     definitions,
     has_current_format,
 )
@@ -119,6 +120,9 @@ class Triggers:
             found = self.installed[name]
             if not found.body:
                 yield self._unreadable(name)
+            elif compares_payloads_only(found.body):
+                yield outdated(self._table.table)
+                return
             elif found.body.startswith(LABEL_PREFIX) and not found.body.startswith(needed.label):
                 yield error(
                     f"trigger {name} does not match the configuration or the columns of "

@@ -13,7 +13,14 @@ from bridge.journals.mysql.db.variants import variant, variant_key
 from bridge.journals.shared.rows.mapper import PROBLEM_PREFIX
 from bridge.layouts import Layout
 
-__all__ = ["LABEL_PREFIX", "REPEATED", "UNCOPIED", "definitions", "has_current_format"]
+__all__ = [
+    "LABEL_PREFIX",
+    "REPEATED",
+    "UNCOPIED",
+    "compares_payloads_only",
+    "definitions",
+    "has_current_format",
+]
 
 LABEL_PREFIX = "bridge2_"
 """Starts a trigger's body. A digest of the parts that depend on the journal follows."""
@@ -63,6 +70,12 @@ def definitions(
         names = {"trigger": name, "table": quoted(on_table), "label": label}
         found[name] = Definition(label, _sql("create", body=bodies[name], **names))
     return found
+
+
+def compares_payloads_only(body: str) -> bool:
+    """Return whether an installed trigger, of an earlier release, ignores topic and type."""
+    lacks_variants = "bridge_keys" in body and "bridge_variant" not in body
+    return lacks_variants or "AND payload <=> " in body
 
 
 def has_current_format(table: MysqlTable, name: str, body: str) -> bool:
