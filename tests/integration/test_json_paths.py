@@ -56,7 +56,7 @@ def test_on_postgresql(ordering, kind, tmp_path, database_url, kafka, app):
     assert "no time" in reasons.pop("time")
     assert "no time" in reasons.pop("now")
     assert 'no valid JSON at body."data"' in reasons.pop("payload")
-    assert list(reasons) == (["7"] if kind == "text" else [])
+    assert list(reasons) == ["7"]  # it has no topic
     assert '"data": null' in stage.bridge.call("dlq", "show", "payload", "--payload")
     assert stage.bridge.verify()["coverage"]["compared"] == 6
     stage.bridge.call("uninstall", "--drop-events")

@@ -147,6 +147,7 @@ def removal(
         *locked(names.remove("lock_for_removal")),
         *_drops(names, drop_events),
         names.remove("drop_sequence"),
+        *([names.remove("drop_lastval")] if table.install == "outbox" else []),
     ]
     schema = [names.remove("drop_schema")] if table.own_schema else []
     return transaction([*(drops if table.is_changed else []), forget, *revokes, *schema])
@@ -182,6 +183,8 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits, *, partitioned: b
     )
     return [
         names.install("create_sequence"),
+        names.install("create_lastval"),
+        names.install("grant_lastval"),
         names.install("create_outbox", source=source),
         names.install("create_purged", source=source),
         names.install("prepare_purged"),

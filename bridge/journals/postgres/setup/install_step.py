@@ -40,6 +40,7 @@ class Names:
         txid = sql.Identifier(table.txid_column)
         read_table = sql.Identifier(table.read_schema, table.read_table)
         purged = sql.Identifier(table.home, PURGED_TABLE)
+        lastval = sql.Identifier(table.home, "bridge_outbox_lastval")
         self.values: dict[str, sql.Composable] = {
             "home": sql.Identifier(table.home),
             "home_name": _text(sql.Identifier(table.home)),
@@ -55,6 +56,8 @@ class Names:
             "state_name": _text(state),
             "sequence": sequence,
             "sequence_name": _text(sequence),
+            "lastval": lastval,
+            "lastval_name": _text(lastval),
             "table_text": sql.Literal(table.table),
             "record": sql.Literal(_record(table)),
             "txid": txid,

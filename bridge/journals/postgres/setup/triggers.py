@@ -179,7 +179,7 @@ def _tolerating_conflicts(names: Names, traits: TableTraits, insert: str) -> str
 def _fill(names: Names, statement: str, /, **parts: str | sql.Composable) -> str:
     """Fill in a statement of `trigger.sql`; a part of type `str` is SQL."""
     parts["copy_columns"] = load("trigger")["copy_columns"]
-    parts["next_place"] = sql.SQL(names.fill("trigger", "next_place"))
+    parts["take_place"] = sql.SQL(names.fill("trigger", "take_place"))
     values = {key: sql.SQL(part) if isinstance(part, str) else part for key, part in parts.items()}
     return names.fill("trigger", statement, **values)
 

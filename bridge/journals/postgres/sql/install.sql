@@ -58,6 +58,13 @@ CREATE TABLE IF NOT EXISTS {state} (
 -- name: create_sequence
 CREATE SEQUENCE IF NOT EXISTS {sequence} AS bigint CACHE 1
 
+-- Keeps the application's lastval() through the trigger. That function needs a privilege on it.
+-- name: create_lastval
+CREATE SEQUENCE IF NOT EXISTS {lastval} AS bigint MINVALUE -9223372036854775808 START 0 CYCLE
+
+-- name: grant_lastval
+GRANT SELECT ON SEQUENCE {lastval} TO PUBLIC
+
 -- txid and ordering come last and in this order: defaults are evaluated in column order, and both
 -- must be taken after everything that the row depends on.
 -- name: create_events

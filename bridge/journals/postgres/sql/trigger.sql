@@ -64,14 +64,14 @@ BEGIN
       END IF;
     END IF;
   EXCEPTION WHEN OTHERS THEN
+    {take_place};
     INSERT INTO {read_table}
       (persistence_id, sequence_nr, payload, event_type, metadata, txid, ordering)
-    SELECT concat_ws(' ', {uncopied}, TG_RELID, NEW.ctid, NEW.xmin), place, {whole_row}, SQLERRM,
-           'raw:', pg_current_xact_id(), place
-    FROM {next_place} AS place;
+    VALUES (concat_ws(' ', {uncopied}, TG_RELID, NEW.ctid, NEW.xmin), copy_place, {whole_row}, SQLERRM,
+            'raw:', pg_current_xact_id(), copy_place);
     RETURN NULL;
   END;{skip_moved}
-  copy_place := {next_place};{note_place}
+  {take_place};{note_place}
   {insert};
   INSERT INTO {read_table} ({copy_columns})
   VALUES (concat_ws(' ', {duplicate}, copy_place, left(copy_id, 200)), {number}, copy_payload,
@@ -81,8 +81,26 @@ BEGIN
 -- name: doubtful_key
 {missing} OR octet_length({id}) > {max_bytes} OR getdatabaseencoding() <> 'UTF8'
 
--- name: next_place
-nextval({sequence_name}::regclass)
+-- name: take_place
+-- lastval() returns the session's value of the sequence that it used last, and drivers take that for the
+-- id of their INSERT. So a second sequence is used last, and is given the earlier value.
+DECLARE
+    applications_value bigint;
+  BEGIN
+    BEGIN
+      applications_value := lastval();
+    EXCEPTION WHEN OTHERS THEN
+      NULL;
+    END;
+    copy_place := nextval({sequence_name}::regclass);
+    IF applications_value IS NOT NULL THEN
+      BEGIN
+        PERFORM setval({lastval_name}::regclass, applications_value) FROM nextval({lastval_name}::regclass);
+      EXCEPTION WHEN OTHERS THEN
+        NULL;
+      END;
+    END IF;
+  END
 
 -- name: note_place
 -- {own_place} has the transaction's last number, for as long as its numbers are consecutive.
@@ -93,12 +111,14 @@ PERFORM set_config({own_place}, CASE
 -- name: at_commit
 -- Runs for each copy when its transaction commits, and so holds all of its locks. If another
 -- transaction has taken a number since this one's first, that one may have committed already, so the
--- copy gets a new number. A copy of the table, as in a cloned schema, is left alone.
+-- copy gets a new number. A copy of the table, as in a cloned schema, is left alone, and so is
+-- a transaction that has made itself read-only since.
 IF TG_NAME = {commit_trigger} THEN
-    IF TG_RELID = to_regclass({read_table_name}) AND to_regclass({sequence_name}) IS NOT NULL THEN
+    IF TG_RELID = to_regclass({read_table_name}) AND to_regclass({sequence_name}) IS NOT NULL
+       AND current_setting('transaction_read_only') = 'off' THEN
       IF current_setting({own_place}, true)
          IS DISTINCT FROM pg_sequence_last_value({sequence_name}::regclass)::text THEN
-        copy_place := {next_place};
+        {take_place};
         UPDATE {read_table} SET sequence_nr = copy_place, ordering = copy_place WHERE ctid = NEW.ctid;
       END IF;
     END IF;

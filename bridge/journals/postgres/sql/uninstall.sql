@@ -42,6 +42,9 @@ DROP TABLE IF EXISTS {purged}
 -- name: drop_sequence
 DROP SEQUENCE IF EXISTS {sequence}
 
+-- name: drop_lastval
+DROP SEQUENCE IF EXISTS {lastval}
+
 -- name: forget
 DO $bridge$
 BEGIN

@@ -49,6 +49,25 @@ def test_the_inserting_transaction_may_change_the_table(shop, change):
     assert [(row.sequence_nr, row.payload) for row in Reading(shop).poll()] == [(1, b"1")]
 
 
+def test_the_applications_lastval_survives_the_insert_and_the_commit(shop):
+    with psycopg.connect(shop.url, autocommit=True) as slow:
+        slow.execute("CREATE SEQUENCE ids START 70")
+        slow.execute(f"BEGIN; {_ADD.format(2)}; SELECT nextval('ids'); {_ADD.format(3)}")
+        assert slow.execute("SELECT lastval()").fetchone() == (70,)
+        shop.run(_ADD.format(1))
+        slow.execute("COMMIT; SET ROLE pg_monitor")  # a role without privileges on bridge's tables
+        assert slow.execute("SELECT lastval()").fetchone() == (70,)
+    assert payloads(Reading(shop).poll()) == ["1", "2", "3"]
+
+
+def test_a_transaction_may_become_read_only_after_its_insert(shop):
+    with psycopg.connect(shop.url, autocommit=True) as slow:
+        slow.execute(f"BEGIN; {_ADD.format(1)}; SET TRANSACTION READ ONLY")
+        shop.run(_ADD.format(2))
+        slow.execute("COMMIT")
+    assert payloads(Reading(shop).poll()) == ["1", "2"]
+
+
 def test_a_lost_commit_trigger_is_refused_until_init(shop):
     shop.run("ALTER TABLE bridge_outbox DISABLE TRIGGER bridge_outbox_commit")
     assert "does not always fire" in shop.findings("error")
