@@ -5,6 +5,7 @@ import re
 import pytest
 from ruamel.yaml import YAML
 
+from tests.hostile.relays import Relay
 from tests.integration.poller import PolledOutbox
 from tests.services.mysql import READABLE_LOG, database_of
 
@@ -24,7 +25,7 @@ _MYSQL = [pytest.mark.stores]
         pytest.param("mysql", {}, marks=_MYSQL),
     ],
 )
-def test_a_row_that_replace_writes_under_a_new_id_is_published(
+def test_a_row_that_replace_writes_under_a_new_id_is_parked(
     mysql_database, product, settings, tmp_path, kafka, app
 ):
     url = mysql_database(product, **READABLE_LOG, **settings)
@@ -39,7 +40,11 @@ def test_a_row_that_replace_writes_under_a_new_id_is_published(
     outbox.sql(_REPLACE, topic=outbox.topic, body='{"n": 1}')
     several = f"{_REPLACE}, (:topic, 'b', :body), (:topic, 'a', '{{\"n\": 3}}')"
     outbox.sql(several, topic=outbox.topic, body='{"n": 2}')
-    assert "warning" not in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+    outbox.drain()
+    assert outbox.consumed() == {"a": [0], "b": [2]}
+    assert "if REPLACE wrote a new event" in outbox.bridge.call("dlq", "list")
+    with Relay(outbox.bridge):
+        outbox.bridge.call("dlq", "replay", "--all")
     assert outbox.consumed() == {"a": [0, 1, 2, 3], "b": [2]}
     assert outbox.verified()["compared"] == 2
     assert "LOSS" not in outbox.bridge.call("status")

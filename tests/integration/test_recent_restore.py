@@ -53,7 +53,7 @@ def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(
     assert len(stage.records()) == 25
 
     stage.bridge.call("cursors", "reanchor", "--yes")
-    assert stage.drain().code == 0
+    assert "loss-reported" in stage.drain().err
     assert sum(record.value == b'"new"' for record in stage.records()) == 7
 
 

@@ -2,8 +2,7 @@
 
 `REPLACE` deletes the row that has the same unique key, and inserts the new one. But the server logs
 both as one update, and so it does for ``INSERT … ON DUPLICATE KEY UPDATE``. The log cannot tell
-these from an UPDATE that renumbers published rows. A row with a new event id is a new event,
-however it got that id.
+these from an UPDATE that renumbers published rows. So a row with a new event id is parked.
 """
 
 import zlib

@@ -43,6 +43,7 @@ __all__ = [
     "RowImage",
     "RowValues",
     "UnreadableError",
+    "UpdatedValues",
     "absent_column",
     "copied_columns",
 ]
@@ -81,6 +82,12 @@ class RowValues(NamedTuple):
     columns: Sequence[LoggedColumn]
     size: int
     image: RowImage | None = None
+
+
+class UpdatedValues(RowValues):
+    """Those of a row that got another event id in an update, as `REPLACE` is logged."""
+
+    __slots__ = ()
 
 
 LoggedRow = BinlogRow | RowValues

@@ -12,7 +12,9 @@ from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
     LoggedRow,
     RowDecoder,
+    RowValues,
     UnreadableError,
+    UpdatedValues,
 )
 from bridge.journals.mysql.binlog.events.wire import WHOLE_BYTES, BinlogEvent
 from bridge.journals.mysql.binlog.stream.normal_form import CUT_OFF, normal_form
@@ -198,7 +200,9 @@ class Interpreter:
         insert = self._replaced.as_insert(event, description) if self._replaced else None
         if insert is None:
             return InsertEntry([])
-        return self._decoded(insert, description, with_rows=with_rows)
+        entry = self._decoded(insert, description, with_rows=with_rows)
+        rows = [UpdatedValues(*row) if isinstance(row, RowValues) else row for row in entry.rows]
+        return InsertEntry(rows, entry.unreadable)
 
     def _begins(self, event: BinlogEvent) -> BeginEntry:
         if event.kind == _MARIADB_GTID:

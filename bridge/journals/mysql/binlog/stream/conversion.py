@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 
 from bridge.core.model.numbering import with_numbers
 from bridge.core.model.paging import PageLimits
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog.events.rows import RowValues
+from bridge.journals.mysql.binlog.events.rows import RowValues, UpdatedValues
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.values import Value, Withheld
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns
@@ -36,6 +36,11 @@ __all__ = ["CommittedRow", "RowEvaluator"]
 
 _STATEMENT_BYTES = 524_288
 """Values per statement, unless a single row has more."""
+
+_UPDATED = (
+    "the binary log shows it as an update that changed a row's event id. Replay it if REPLACE "
+    "wrote a new event, and discard it if an UPDATE only renumbered the row"
+)
 
 _VALUE_OVERHEAD = 32
 _STATEMENT_OVERHEAD = 1_024
@@ -98,12 +103,11 @@ class RowEvaluator:
             OperatorError: a row's values do not fit in a statement.
         """
         events: list[JournalRow] = []
-        for _, group in groupby(rows, key=attrgetter("logged.columns")):
+        for (_, kind), group in groupby(rows, key=attrgetter("logged.columns", "logged.__class__")):
             alike = list(group)
             number = first + len(events) if first and self._table.is_outbox_from_log else None
-            events += self._converted_here(alike, number) or self._converted_by_server(
-                alike, number
-            )
+            found = self._converted_here(alike, number) or self._converted_by_server(alike, number)
+            events += map(_in_doubt, found) if kind is UpdatedValues else found
         return events
 
     def _converted_here(
@@ -238,6 +242,10 @@ class RowEvaluator:
                 code="database-error",
             )
         return self._session.rows(statement)
+
+
+def _in_doubt(event: JournalRow) -> JournalRow:
+    return event if isinstance(event, UnreadableRow) else UnreadableRow.of(event, _UPDATED)
 
 
 def _blocks(rows: Sequence[CommittedRow]) -> Iterator[list[CommittedRow]]:
