@@ -52,7 +52,8 @@ _LIMITS = EventLimits()
 _TAGS = attrgetter("tags")
 _NO_TOPIC = (
     "it has no topic, because `columns.tags_column` is NULL or empty in its row. `topics.all` "
-    'gives such rows a topic, and `topics.exclude: [""]` drops them'
+    "gives such rows a topic, to which `bridge cursors reanchor` then adds all older rows; "
+    '`topics.exclude: [""]` drops them'
 )
 
 

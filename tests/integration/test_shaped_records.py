@@ -76,7 +76,8 @@ def test_replay_reanchor_and_clean_up_keep_the_bytes(outbox, log):
     assert outbox.verified() == {"compared": 4}
 
     copy = f"{outbox.app}--replay-1"
-    outbox.bridge.call("replay", "--to", copy)
+    replayed = outbox.bridge.end_of_call("replay", "--to", copy)
+    assert "may not have all events" in replayed.err  # the clean-up may have had a poller's rows
     assert _contents(TopicReader(outbox.servers, copy).read()) == published
 
     outbox.bridge.call("cursors", "reanchor", "--yes")

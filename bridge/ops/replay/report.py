@@ -71,8 +71,9 @@ class ReplayCounts:
         if self.may_lack_more:
             reasons.append(f"any {_UNCOUNTED}")
         if reasons:
+            has = "has not got" if missing else "may not have"
             raise OperatorError(
-                f"topic {topic} has not got all events that match the options",
+                f"topic {topic} {has} all events that match the options",
                 f"it lacks {'. It lacks '.join(reasons)}",
                 code="replay-incomplete",
             )

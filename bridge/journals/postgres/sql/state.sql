@@ -67,7 +67,8 @@ SELECT FROM {journal} AS j GROUP BY persistence_id COLLATE "C", moment HAVING co
 
 -- name: rows_without_number
 -- Rows of a journal without sequence numbers that are neither in the outbox nor in its backfill.
-SELECT CASE WHEN EXISTS (SELECT FROM {purged})
+-- The note of a repeated row has a longer key, and shows no purge.
+SELECT CASE WHEN EXISTS (SELECT FROM {purged} WHERE coalesce(length(purged_key), 0) <= 16)
             THEN (SELECT count(*) FROM {stored} AS j
                   WHERE NOT EXISTS (SELECT FROM {keys} AS known WHERE {same_stem}))
             ELSE 0 END

@@ -84,8 +84,9 @@ def test_an_event_moved_while_its_copy_is_purged_is_a_duplicate(
 
     def move() -> None:
         with writer.transaction():
-            writer.execute("DELETE FROM events WHERE sequence_nr = 1")
-            writer.execute("INSERT INTO events VALUES ('a', 1, '{}', 'a', 1)")
+            deleted = "DELETE FROM events WHERE sequence_nr = 1 RETURNING events::text"
+            row = writer.execute(deleted).fetchone()
+            writer.execute("INSERT INTO events SELECT (%s::events).*", row)
 
     with ExitStack() as stack:
         stack.callback(subject.close)

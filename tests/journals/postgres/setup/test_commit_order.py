@@ -10,6 +10,7 @@ from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading
 from tests.journals.outbox_trigger import assert_outdated
 from tests.journals.postgres.application import DEBEZIUM, MARTEN, payloads
+from tests.logs.capture import capture_logs
 
 _ADD = "INSERT INTO outbox (aggregateid, payload) VALUES ('tea', '{}')"
 
@@ -66,6 +67,15 @@ def test_a_transaction_may_become_read_only_after_its_insert(shop):
         shop.run(_ADD.format(2))
         slow.execute("COMMIT")
     assert payloads(Reading(shop).poll()) == ["1", "2"]
+
+
+def test_a_repeated_row_is_no_sign_of_a_purge(shop):
+    shop.run(f"{_ADD.format(1)}; {_ADD.format(2)}")
+    shop.run("INSERT INTO outbox SELECT * FROM outbox WHERE payload::text = '1'")
+    shop.run("UPDATE outbox SET payload = '9' WHERE payload::text = '2'")
+    with capture_logs() as logs:
+        assert payloads(Reading(shop).poll()) == ["1", "2"]
+    assert "purged_rows_left_out" not in [line["event"] for line in logs]
 
 
 def test_a_lost_commit_trigger_is_refused_until_init(shop):
