@@ -43,7 +43,9 @@ def differences(stage, case):
     except SetupError:
         return {"table": True}, []
     assert found.error is None, found
-    got = dict(re.findall(r"^#   - (topic|key|type|value): (.*)", found.yaml, re.MULTILINE))
+    notes = "\n".join(found.notes)
+    sample = notes.partition("Sample record:")[2]
+    got = dict(re.findall(r"^\W*(topic|key|type|value): (.*)", sample, re.MULTILINE))
     journal = Config.model_validate(YAML().load(found.yaml)).journals["outbox"]
     layout, quote = journal.effective_layout, stage.engine.dialect.identifier_preparer.quote
     mark = f"CAST({quote(layout.sent.column)} AS char(99))" if layout.sent else "''"
@@ -55,7 +57,6 @@ def differences(stage, case):
         wrong.append("key")
     if "type" not in wanted and layout.event_type:
         wrong.append("type")
-    notes = "\n".join(found.notes)
     marked = {part: bool(re.search(_MARKS[part], notes)) for part in wrong}
     return marked, [word for word in case.get("warns", ()) if not re.search(rf"\b{word}", notes)]
 
