@@ -26,7 +26,7 @@ def test_a_swallowed_interrupt_stops_it_after_the_round(
         with suppress(KeyboardInterrupt):  # as in a finalizer
             signal.raise_signal(signal.SIGTERM)
         watch.round.side_effect = AssertionError("it went on")
-        return MagicMock()
+        return MagicMock(report=MagicMock(losses={}))
 
     watch = MagicMock()
     watch.__enter__.return_value = watch

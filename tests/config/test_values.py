@@ -17,7 +17,8 @@ def test_defaults_follow_the_layout(tmp_path: Path) -> None:
     own = load_text(tmp_path, SOUND.replace("actor-ts", "bridge")).journals["orders"]
     assert (foreign.table, foreign.install, foreign.source) == ("events", "outbox", "/shop/orders")
     assert (own.table, own.install, own.source) == ("bridge_events", None, "/shop/orders")
-    assert (foreign.schema_name, foreign.standbys, foreign.on_inversion) == (None, 0, "stop")
+    assert (foreign.schema_name, foreign.on_inversion) == (None, "stop")
+    assert foreign.standbys == "synchronous"
 
 
 def test_events_without_sequence_numbers_may_come_in_any_order(tmp_path: Path) -> None:

@@ -148,7 +148,9 @@ class OutboxContract:
         assert outbox.purged_keys() == published
         assert subject.execute("SELECT 1 FROM bridge_state WHERE value LIKE '%%bytes of%%'") == []
 
-    def test_the_outbox_does_not_grow_after_the_first_events(self, subject: OutboxSubject) -> None:
+    def test_the_outbox_does_not_grow_after_the_first_events(self, subject, monkeypatch):
+        # The first round fills the rings of keys and digests.
+        monkeypatch.setattr("bridge.journals.shared.trigger.purged_keys._ROWS", 8)
         first, *_, last = sizes(subject, rounds=6, rows=2_000, kept=500)
         assert last <= 1.5 * first
 

@@ -90,7 +90,7 @@ def test_discover_reads_a_renamed_collection_and_its_deletions(journal, kafka, a
     assert "warning" not in shop.bridge.call("check", "--connect").partition("journal outbox")[2]
 
 
-def test_discover_proposes_a_frameworks_store_and_warns_of_its_deletions(
+def test_discover_proposes_a_frameworks_store_whose_stream_init_will_enable(
     dynamodb, kafka, app, tmp_path
 ):
     journal = UninstalledSubject(dynamodb, enables_stream=False)
@@ -99,7 +99,7 @@ def test_discover_proposes_a_frameworks_store_and_warns_of_its_deletions(
     journal.compact("p", 1)
     arguments = (journal.url, "--bootstrap-servers", shop.servers, "--app", app)
     found = shop.bridge.end_of_call("discover", *arguments)
-    assert "frequent deletion outruns the relay" in found.err
+    assert (found.code, found.err) == (0, "DynamoDB: layout actor-ts\n")
     assert YAML(typ="safe").load(found.out)["journals"]["outbox"]["layout"] == "actor-ts"
     shop.bridge.config.write_text(found.out)
     shop.bridge.call("init")

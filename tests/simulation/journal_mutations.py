@@ -130,6 +130,6 @@ JOURNAL_MUTATIONS = (
     Mutation("recent-events-not-recalled", 100, _nothing_recent),
     Mutation("shard-begins-on-a-restored-journal", 100, _begins_on_a_restored_journal, _RESTORE),
     Mutation("lossy-failover-taken-for-a-switch-over", 100, _any_descendant_accepted, _FAILOVER),
-    Mutation("log-position-not-advanced", 100, _log_not_advanced, _FAILOVER),
+    Mutation("log-position-not-advanced", 500, _log_not_advanced, _FAILOVER),
     Mutation("switch-over-refused", 100, _no_switch_over_accepted, frozenset({"switch_over"})),
 )

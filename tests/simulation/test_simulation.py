@@ -104,23 +104,23 @@ _ONCE_FAILED = {
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
 _FIRST_SEEDS = {
+    "any-producer-is-own": 55,
     "commits-during-a-reset": 10,
     "cursor-kept-across-producers": 15,
     "cursor-read-up-to-stable-offset": 12,
     "cut-transaction-not-put-back": 2,
-    "ids-given-up-without-second-read": 53,
+    "ids-given-up-without-second-read": 152,
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
-    "log-position-not-advanced": 93,
+    "log-position-not-advanced": 397,
     "lossy-failover-taken-for-a-switch-over": 26,
     "missing-ids-not-in-cursor": 24,
-    "no-fence-between-workers": 1,
     "read-ahead-kept-when-starting-over": 15,
     "reset-keeps-dead-letters": 2,
     "stale-cursor-believed": 113,
     "stale-heads-believed": 152,
     "unknown-outcome-is-committed": 15,
-    "unknown-outcome-is-resent": 94,
+    "unknown-outcome-is-resent": 103,
     "witness-of-a-successor-driven-out": 95,
 }
 """Seeds that are tried first for faults that take many worlds to show; it only saves time."""

@@ -180,7 +180,7 @@ def test_a_slow_or_hung_handler_is_an_error_until_its_event_is_applied():
     at_first, slow, hung = errors
     assert at_first is applier.error is None
     assert "event 'a'/1 takes longer than 0.05 s" in slow.what
-    assert "event 'a'/1: the handler did not return" in hung.what
+    assert "event 'a'/1 (topic shop.orders, partition 0, offset 0): the handler did" in hung.what
     assert [line["event"] for line in logs][:3] == [
         "handler_slow",
         "failure_details",

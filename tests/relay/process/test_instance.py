@@ -37,7 +37,7 @@ class _Driver:
 
     def __init__(self, error: BaseException | None, runtime: _Runtime, finishes: bool) -> None:
         self.topics = ["shop.a"]
-        self.rows = 0
+        self.rows = self.sent_rows = 0
         self.report = ShardReport()
         self.released = False
         self.progress_ms = runtime.clock_ms()

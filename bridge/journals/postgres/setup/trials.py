@@ -36,8 +36,9 @@ _TRIGGER: Final = "pg_depend pg_roles"
 _OUTBOX: Final = "pg_advisory_xact_lock pg_constraint pg_rewrite"
 _GAPS: Final = "pg_database pg_locks pg_sequence_last_value"
 _WAL: Final = (
-    "pg_copy_logical_replication_slot pg_database pg_get_partition_constraintdef pg_publication "
-    "pg_publication_rel pg_replication_slot_advance pg_replication_slots pg_roles pg_size_bytes"
+    "pg_copy_logical_replication_slot pg_database pg_depend pg_get_partition_constraintdef "
+    "pg_partition_ancestors pg_partitioned_table pg_publication pg_publication_rel "
+    "pg_replication_slot_advance pg_replication_slots pg_roles pg_size_bytes"
 )
 _STATUS: Final = (
     "pg_database pg_locks pg_prepared_xacts pg_replication_slots pg_snapshot_xmin "

@@ -29,7 +29,8 @@ WAL = JournalTable("actor-ts", None, "public", "events", reader=(APP, NAME))
 _ONLY_FOR_INIT = {"install", "repair", "trials", "trigger", "uninstall"}
 _NOT_TRIED_BY_NAME = {
     # no functions or views
-    "pg_catalog", "pg_lsn", "pg_signal_backend", "pg_snapshot", "pg_temp",
+    "pg_basebackup", "pg_catalog", "pg_lsn", "pg_receivewal", "pg_signal_backend", "pg_snapshot",
+    "pg_temp",
     # tried with the WAL functions, or with `durability`
     "pg_current_wal_flush_lsn", "pg_current_wal_insert_lsn", "pg_walfile_name",
     # a relay does without them
