@@ -11,7 +11,7 @@ from pymongo.errors import BulkWriteError
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import UnreadableRow
-from bridge.core.watermark.requests import EventRange
+from bridge.core.watermark.requests import Deletion, EventRange
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.mongodb.client import MongodbClient
 from bridge.journals.mongodb.store import MongodbStore
@@ -87,7 +87,7 @@ def test_a_second_init_hides_no_loss_and_uninstall_removes_the_notes(journal, st
     journal.init_again()
     journal.compact("p", 5)
     journal.installer().install(None)
-    assert store.deletions.read(["p"]).by_entity == {"p": (5, 2)}
+    assert store.deletions.read(["p"]).by_entity == {"p": Deletion(5, 2)}
     journal.installer().uninstall(None, drop_events=False)
     assert "bridge_state" not in journal.database.list_collection_names()
 

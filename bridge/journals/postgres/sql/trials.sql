@@ -40,6 +40,9 @@ SELECT pg_has_role(current_user, 'USAGE')
 -- name: pg_is_in_recovery
 SELECT pg_is_in_recovery()
 
+-- name: pg_partition_ancestors
+SELECT relid FROM pg_partition_ancestors('pg_catalog.pg_class')
+
 -- name: pg_partition_tree
 SELECT relid FROM pg_partition_tree('pg_catalog.pg_class')
 
