@@ -201,8 +201,8 @@ class Interpreter:
         if insert is None:
             return InsertEntry([])
         entry = self._decoded(insert, description, with_rows=with_rows)
-        rows = [UpdatedValues(*row) if isinstance(row, RowValues) else row for row in entry.rows]
-        return InsertEntry(rows, entry.unreadable)
+        rows = (UpdatedValues(*row) if isinstance(row, RowValues) else row for row in entry.rows)
+        return InsertEntry(list(rows), entry.unreadable)
 
     def _begins(self, event: BinlogEvent) -> BeginEntry:
         if event.kind == _MARIADB_GTID:
