@@ -24,10 +24,10 @@ def acknowledge(state: CliState, causes: tuple[str, ...], journal: str | None) -
     Closes all of them, unless causes are named. The alert ends, and `bridge verify` can agree
     again. It publishes no event. The relays pause for a few seconds.
     """
+    from bridge.admin.context import JournalContext
+    from bridge.admin.health.bypassed import accept_unseen_rows
+    from bridge.admin.losses import describe_loss, known_losses
     from bridge.ops.acknowledge import acknowledge_losses
-    from bridge.ops.audit.losses import describe_loss, known_losses
-    from bridge.ops.context import JournalContext
-    from bridge.ops.status.bypassed import accept_unseen_rows
 
     name = state.journal(journal)
     context = JournalContext(state.config, name)

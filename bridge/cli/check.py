@@ -12,7 +12,7 @@ from bridge.cli.state import CliState, pass_state
 from bridge.clock import wall_clock_ms
 
 if TYPE_CHECKING:
-    from bridge.ops.check.result import CheckResult
+    from bridge.admin.check_result import CheckResult
 
 __all__ = ["check", "print_checks"]
 
@@ -38,7 +38,7 @@ def check(state: CliState, connect: bool, journal: str | None, as_json: bool) ->
 
 def print_checks(checks: "Iterable[CheckResult]", *, as_json: bool) -> NoReturn:
     """Print the results as they come, and exit with their code."""
-    from bridge.ops.check.result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
+    from bridge.admin.check_result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
 
     results = []
     for result in checks:

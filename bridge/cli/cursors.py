@@ -38,9 +38,9 @@ def cursors() -> None:
 @pass_state
 def show(state: CliState, journal: str | None, as_json: bool) -> None:
     """Print the last committed cursor of each shard."""
-    from bridge.ops.context import JournalContext
-    from bridge.ops.cursors.show import cursor_json, cursor_lines
-    from bridge.ops.text import columns
+    from bridge.admin.context import JournalContext
+    from bridge.admin.cursors import cursor_json, cursor_lines
+    from bridge.admin.text import columns
     from bridge.relay.position_text import backfills_by_id
 
     found = {n: JournalContext(state.config, n).cursors() for n in state.journals(journal)}
@@ -98,8 +98,8 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
     Needed after a change of topics.name, topics.map, topics.all or columns. It pauses the relays.
     Published events stay in their topics; later events follow the new configuration.
     """
+    from bridge.admin.text import printable
     from bridge.ops.cursors.accept import RoutingUpdater
-    from bridge.ops.text import printable
 
     name = state.journal(journal)
     rerouting = RoutingUpdater(state.config, name)

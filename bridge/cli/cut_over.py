@@ -88,8 +88,8 @@ def cut_over(
     For a poller that keeps its last id or time, set `columns.sent: false`. Records and rows are
     then matched by their content, and --dry-run lists the rows that the poller has skipped.
     """
+    from bridge.admin.text import printable
     from bridge.ops.cut_over.command import CutOverCommand, is_cut_over
-    from bridge.ops.text import printable
 
     if as_json and not (dry_run or yes):
         raise click.UsageError("--json does not prompt: add --yes or --dry-run")

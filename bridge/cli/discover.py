@@ -44,7 +44,7 @@ def discover(
     error. Passwords become variables. Only reads the database and Kafka, and joins no consumer
     group.
     """
-    from bridge.ops.discover.run import discover_config  # noqa: PLC0415 - slow
+    from bridge.adopt.discover.run import discover_config  # noqa: PLC0415 - slow
 
     found = discover_config(
         database_url,

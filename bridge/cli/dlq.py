@@ -163,8 +163,8 @@ def discard(
 
 
 def _print_results(results: "ReleaseResults") -> None:
+    from bridge.admin.text import printable
     from bridge.ops.dlq.listing import entity_name
-    from bridge.ops.text import printable
 
     for entity, reason in results.items():
         outcome = "released" if reason is None else f"still parked: {reason}"

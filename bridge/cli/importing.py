@@ -52,8 +52,8 @@ def debezium(
     change. Passwords become variables. Without --bootstrap-servers and --database-url, it connects
     to nothing.
     """
-    from bridge.ops.debezium_import.connector import read_connector  # noqa: PLC0415 - slow
-    from bridge.ops.debezium_import.translation import Arguments, translate  # noqa: PLC0415
+    from bridge.adopt.debezium_import.connector import read_connector  # noqa: PLC0415 - slow
+    from bridge.adopt.debezium_import.translation import Arguments, translate  # noqa: PLC0415
 
     pairs = [column.partition("=")[::2] for column in columns]
     if not all(name and declared for name, declared in pairs):

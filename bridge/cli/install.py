@@ -20,8 +20,9 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
 
     Applications can keep writing meanwhile.
     """
+    from bridge.admin import install_remarks  # noqa: PLC0415 - slow
     from bridge.migrations.triggers import open_migrating_installer  # noqa: PLC0415 - slow
-    from bridge.ops import install, install_remarks  # noqa: PLC0415 - slow
+    from bridge.ops import install  # noqa: PLC0415 - slow
     from bridge.relay.risks import refuse_risks, risks_at_init  # noqa: PLC0415 - slow
 
     name = state.journal(journal)

@@ -33,8 +33,8 @@ def pause(state: CliState, journal: str | None, reason: str, alert_after: int) -
     Returns once no relay publishes. The relays stay up and ready, and the pause survives their
     restart.
     """
+    from bridge.admin.pause import pause_relays
     from bridge.envelope.pause_codec import MAX_REASON
-    from bridge.ops.pause import pause_relays
 
     if len(reason) > MAX_REASON or not reason.isprintable():
         raise click.UsageError(f"--reason must be one line of at most {MAX_REASON} characters")
@@ -48,8 +48,8 @@ def pause(state: CliState, journal: str | None, reason: str, alert_after: int) -
 @pass_state
 def resume(state: CliState, journal: str | None) -> None:
     """End the pause that `bridge pause` has set."""
-    from bridge.ops.pause import resume_relays
-    from bridge.ops.text import printable
+    from bridge.admin.pause import resume_relays
+    from bridge.admin.text import printable
 
     name = state.journal(journal)
     was_paused, remaining = resume_relays(state.config, name)
@@ -62,9 +62,9 @@ def resume(state: CliState, journal: str | None) -> None:
 @contextmanager
 def paused_for_command(state: CliState, journal: str) -> Iterator[None]:
     """Pause the relays in the name of the running command, and say if they stay paused."""
+    from bridge.admin.pause import relays_paused
     from bridge.envelope.pause_codec import OPERATOR
     from bridge.kafka.factory import pause_store
-    from bridge.ops.pause import relays_paused
 
     with relays_paused(state.config, journal, click.get_current_context().command_path):
         stays = any(pause.name == OPERATOR for pause in pause_store(state.config, journal).read())

@@ -237,7 +237,7 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
 
 def repair(target: str, work: "Callable[[Projection, Repairs], Awaitable[T]]") -> T:
     """Load a projection, and do `work` while its store is open."""
-    from bridge.ops.identity import operator_name
+    from bridge.admin.identity import operator_name
     from bridge.projections.repairs import Repairs
 
     return _with_store(target, lambda loaded: work(loaded, Repairs(loaded, operator_name())))
@@ -269,7 +269,7 @@ def _with_stores(
 
 
 def _describe(failure: "PartitionFailure") -> str:
-    from bridge.ops.text import printable
+    from bridge.admin.text import printable
 
     event, (_, topic, partition) = failure.event, failure.key
     name = f"event {event.key.entity.decode()!r}/{event.sequence_nr}" if event else "the record"

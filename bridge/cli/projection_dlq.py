@@ -107,8 +107,8 @@ def discard(
 
 
 async def _retry(repairs: "Repairs", entities: "Sequence[WaitingEntity]") -> None:
+    from bridge.admin.text import printable
     from bridge.ops.projection.dead_letters import event_name
-    from bridge.ops.text import printable
     from bridge.projections.stores.control import entity_of
 
     failures = 0

@@ -51,10 +51,10 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
 
 
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
+    from bridge.admin.context import JournalContext
+    from bridge.admin.losses import known_losses, require_no_losses
     from bridge.kafka.factory import kafka_topics
     from bridge.logs import get_logger
-    from bridge.ops.audit.losses import known_losses, require_no_losses
-    from bridge.ops.context import JournalContext
     from bridge.relay.factory import assemble_relay
     from bridge.relay.process.gate import PauseGate
     from bridge.relay.process.memory_tuning import collecting_garbage, tune_gc

@@ -64,8 +64,8 @@ def replay(
     replay can be run again. TIME is ISO 8601, such as 2026-03-01T08:00, by default in UTC.
     Exits with code 6 if it had to leave out events.
     """
+    from bridge.admin.context import JournalContext
     from bridge.kafka.acl.errors import AclError
-    from bridge.ops.context import JournalContext
     from bridge.ops.replay.command import Replay
     from bridge.ops.replay.selection import EventFilter
     from bridge.relay.process.memory_tuning import tune_gc, tune_relay

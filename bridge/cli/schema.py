@@ -12,7 +12,7 @@ from bridge.cli.state import CliState, pass_state
 from bridge.errors import ConfigError
 
 if TYPE_CHECKING:
-    from bridge.ops.check.result import CheckResult
+    from bridge.admin.check_result import CheckResult
 
 __all__ = ["schema"]
 
@@ -51,7 +51,7 @@ def check(
     The default is records.schemas. Connects only to the registry. Exits with code 3 if a schema is
     invalid or incompatible, and with code 4 if the registry is unreachable.
     """
-    from bridge.ops.check.result import catch_errors  # noqa: PLC0415 - slow
+    from bridge.admin.check_result import catch_errors  # noqa: PLC0415 - slow
     from bridge.ops.check.schemas import check_folder, check_subjects  # noqa: PLC0415
 
     if offline and (register or tags):

@@ -52,13 +52,13 @@ def plan(
     Covers the internal topics, the tags that the configuration names, and the tags in a sample of
     the journal. Does not connect to Kafka.
     """
-    from bridge.kafka.factory import kafka_settings
-    from bridge.ops.topic_plan import (
+    from bridge.admin.topic_plan import (
         kafka_topics_script,
         planned_topics,
         sampled_tags,
         strimzi_topics,
     )
+    from bridge.kafka.factory import kafka_settings
 
     if (format_ == "strimzi") != bool(cluster):
         raise click.UsageError("--format strimzi and --cluster NAME must be given together")

@@ -121,7 +121,7 @@ def _once(
     config: "Config", journal: str, sample: float, as_json: bool, keys_only: bool, receipts: bool
 ) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as after SIGINT
-    from bridge.ops.audit.losses import require_no_losses
+    from bridge.admin.losses import require_no_losses
     from bridge.ops.verify.run import verify as compare
     from bridge.ops.verify.view import report_text
 
@@ -168,7 +168,7 @@ def watch_journal(
     """
     stop = StopRequest()
     stop.listen()
-    from bridge.ops.audit.losses import require_no_losses
+    from bridge.admin.losses import require_no_losses
     from bridge.ops.verify.view import json_lines, text_lines
     from bridge.ops.verify.watch import VerifyWatcher
 

@@ -4,12 +4,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
+from bridge.admin.text import columns
 from bridge.demo.counts import DeliveryCounts
 from bridge.demo.result import DemoProgress, DemoResult, ReaderResult, sums
 from bridge.demo.run import DemoOptions
 from bridge.demo.scenario import ACCOUNTS, WRITERS
 from bridge.demo.timestamp_reader import MissedEvent
-from bridge.ops.text import columns
 
 __all__ = ["introduction", "progress_text", "report_json", "report_text"]
 

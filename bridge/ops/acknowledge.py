@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import commit_fenced
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
 from bridge.core.relay.resharding import unfinished
@@ -10,8 +12,6 @@ from bridge.envelope.parked_codec import note_key
 from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import parked_topic_name
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.relay.factory import process_name
 
 __all__ = ["acknowledge_losses"]

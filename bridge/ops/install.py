@@ -4,6 +4,7 @@ import json
 from contextlib import closing, suppress
 from functools import partial
 
+from bridge.admin.context import JournalContext
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
@@ -16,7 +17,6 @@ from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark
 from bridge.migrations.receipts import KafkaProgress, migrate_receipts
-from bridge.ops.context import JournalContext
 from bridge.relay.process.outbox_purger import published_by_all
 
 __all__ = ["install_journal", "migrate_clean_up", "replace_purged_start"]

@@ -6,6 +6,9 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 
+from bridge.admin.context import JournalContext
+from bridge.admin.health.lag import LAG_LIMIT
+from bridge.admin.health.parked import summary_of
 from bridge.config import Config, Journal
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.numbering import last_number
@@ -26,9 +29,6 @@ from bridge.kafka.admin.topics import (
     heads_topic_name,
     parked_topic_name,
 )
-from bridge.ops.context import JournalContext
-from bridge.ops.dlq.listing import summary_of
-from bridge.ops.status.collect import LAG_LIMIT
 from bridge.relay.process.outbox_purger import JournalProgress, published_by_all
 
 __all__ = ["uninstall_journal"]

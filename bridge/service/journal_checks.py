@@ -5,6 +5,10 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
+from bridge.admin.context import JournalContext
+from bridge.admin.health.bypassed import UnseenRows, unseen_rows
+from bridge.admin.health.lag import open_journal_health, unpublished_rows
+from bridge.admin.losses import losses_in_database, open_losses
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
@@ -16,10 +20,6 @@ from bridge.journals.registry import open_health
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
-from bridge.ops.audit.losses import losses_in_database, open_losses
-from bridge.ops.context import JournalContext
-from bridge.ops.status.bypassed import UnseenRows, unseen_rows
-from bridge.ops.status.collect import open_journal_health, unpublished_rows
 from bridge.relay.process.takeover_check import installation_problem
 
 __all__ = ["BypassedRows", "JournalProbe", "LagMeter", "LossReader", "MeasuredLag", "StandbyProbe"]

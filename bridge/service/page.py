@@ -6,7 +6,7 @@ from functools import cache
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
-from bridge.ops.text import age, printable
+from bridge.admin.text import age, printable
 
 if TYPE_CHECKING:
     from jinja2 import Environment

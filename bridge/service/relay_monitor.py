@@ -10,6 +10,8 @@ from typing import Any, get_args
 from prometheus_client import Metric
 
 from bridge import __version__
+from bridge.admin.health.slot import switchover_json, worst_by_standby
+from bridge.admin.losses import losses_json
 from bridge.core.clean_up import KeptBecause
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import BYPASSED_ROWS, LossCause
@@ -19,8 +21,6 @@ from bridge.journals.ports.health import SWITCHOVER_STATES
 from bridge.journals.shared.log.silence import silent_log
 from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
-from bridge.ops.audit.losses import losses_json
-from bridge.ops.status.slot import switchover_json, worst_by_standby
 from bridge.relay.position_text import backfills_by_id, position_text
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.relay.shard.observer import InstanceReport

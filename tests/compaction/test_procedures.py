@@ -11,7 +11,7 @@ import pytest
 
 from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.factory import kafka_settings, kafka_topics
-from bridge.ops.audit.topics import read_messages
+from bridge.reconcile.topics import read_messages
 from bridge.writer import Event, append
 from tests.docs.pages import code_blocks, sections
 from tests.integration.administration import Administrator

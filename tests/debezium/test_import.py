@@ -11,9 +11,9 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from sqlalchemy import create_engine
 
+from bridge.adopt.debezium_import.files import read_options
 from bridge.config import load_config
 from bridge.errors import ConfigError
-from bridge.ops.debezium_import.files import read_options
 from tests.debezium.comparison import JSON, ROUTER, STRING, converters, routing
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge

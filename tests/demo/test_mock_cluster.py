@@ -14,7 +14,7 @@ from bridge.kafka.client import diagnosis
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.stale_metadata import existing_on_controller
-from bridge.ops.audit.topics import read_records
+from bridge.reconcile.topics import read_records
 
 CONFIG = Config.model_validate(
     {

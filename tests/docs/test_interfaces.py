@@ -67,7 +67,8 @@ def test_a_commands_options_and_arguments_are_listed(name):
 
 
 def test_every_key_that_a_json_function_builds_is_documented():
-    folders = [_ROOT / "bridge" / name for name in ("cli", "demo", "ops", "service")]
+    names = ("admin", "adopt", "cli", "demo", "ops", "reconcile", "service")
+    folders = [_ROOT / "bridge" / name for name in names]
     keys = {
         key.value
         for path in (path for folder in folders for path in folder.rglob("*.py"))

@@ -3,13 +3,13 @@
 import asyncio
 from contextlib import closing
 
+from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.config.url_file import UrlFile
 from bridge.errors import BridgeError
 from bridge.journals.registry import open_installer
-from bridge.ops.audit.sources import open_source
-from bridge.ops.context import JournalContext
 from bridge.projections import SqlStore
+from bridge.reconcile.sources import open_source
 
 __all__ = [
     "BAD_URL",

@@ -56,7 +56,7 @@ def test_no_command_imports_a_driver_before_it_is_checked():
 import importlib, pkgutil, sys
 drivers = ["psycopg", "pymysql", "cassandra", "pymongo", "boto3", "botocore"]
 sys.modules.update(dict.fromkeys(drivers))
-for package in ("cli", "ops", "relay", "projections", "demo"):
+for package in ("cli", "ops", "adopt", "reconcile", "admin", "relay", "projections", "demo"):
     path = importlib.import_module(f"bridge.{package}").__path__
     for module in pkgutil.walk_packages(path, f"bridge.{package}."):
         importlib.import_module(module.name)

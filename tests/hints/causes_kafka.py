@@ -9,7 +9,7 @@ from unittest.mock import patch
 from confluent_kafka import Producer
 from ruamel.yaml import YAML
 
-from bridge.ops.reanchor.reset import CursorReset
+from bridge.admin.cursor_reset import CursorReset
 from tests.hints.table import COMMANDS, stops_with
 from tests.hostile.relays import Relay
 from tests.services.kafka_jars import kafka_jars

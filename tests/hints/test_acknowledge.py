@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from bridge.admin.losses import loss_hint
 from bridge.core.model.losses import BYPASSED_ROWS, LossCause
-from bridge.ops.audit.losses import loss_hint
 from tests.docs.pages import markdown_files
 
 _ROOT = Path(__file__).parents[2]

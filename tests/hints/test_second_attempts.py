@@ -9,9 +9,9 @@ from contextlib import closing, suppress
 import pytest
 from ruamel.yaml import YAML
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
 from bridge.errors import OperatorError
-from bridge.ops.context import JournalContext
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import QUICK_RELAY, Relay
 from tests.integration.administration import Administrator

@@ -9,11 +9,11 @@ from random import Random
 
 import pytest
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
 from bridge.core.model.discovery_stats import DiscoveryStats
 from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import UnavailableError
-from bridge.ops.context import JournalContext
 from tests.hostile.checker import check
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.context import JournalContext
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
 from tests.hostile.relays import Relay

@@ -4,12 +4,12 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import commit_fenced
 from bridge.config import load_config
 from bridge.core.relay.manifest import Contents
 from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.relay.factory import assemble_relay
 from bridge.relay.shard.transactions import writer
 from tests.hostile.checker import check

@@ -8,10 +8,10 @@ from urllib.request import urlopen
 import pytest
 from sqlalchemy import make_url, text
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.kafka.produce.open_transactions import KafkaTails
-from bridge.ops.context import JournalContext
 from bridge.relay.process.clean_up.schedule import BATCH_ROWS
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import cleaner_of, left_by_clean_up, table_of

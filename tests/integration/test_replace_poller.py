@@ -9,8 +9,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from bridge.config import load_config
 from bridge.core.model.partitioners import KEY_HASHES
 from bridge.errors import OperatorError
-from bridge.ops.audit import topics as audited_topics
 from bridge.projections import MemoryStore, Projection
+from bridge.reconcile import topics as audited_topics
 from tests.hostile.relays import Relay, draw_kill_point
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 from tests.projections.shop import catch_up

@@ -19,6 +19,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic, ScramMechanism
 from ruamel.yaml import YAML
 
+from bridge.adopt.discover.run import discover_config
 from bridge.config import load_config
 from bridge.config.env_source import variable_name
 from bridge.errors import BridgeError, SetupError, UnavailableError
@@ -32,7 +33,6 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import kafka_topics
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
-from bridge.ops.discover.run import discover_config
 from bridge.projections import MemoryStore, Projection
 from tests.hostile.relays import Bridge, Relay
 from tests.services.certificates import Identity

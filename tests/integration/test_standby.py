@@ -10,9 +10,9 @@ import psycopg
 import pytest
 from ruamel.yaml import YAML
 
+from bridge.admin.fenced_commit import CursorUpdate
 from bridge.config import load_config
 from bridge.envelope.records import OutboundRecord
-from bridge.ops.cursors.fenced_commit import CursorUpdate
 from bridge.ops.reanchor.reanchorer import Reanchorer
 from tests.hostile.relays import Bridge, Relay
 from tests.hostile.targets import BRIDGE

@@ -9,9 +9,9 @@ from contextlib import ExitStack, closing, contextmanager
 
 from sqlalchemy import make_url, text
 
+from bridge.admin.context import JournalContext
+from bridge.admin.health.bypassed import unseen_rows
 from bridge.config import load_config
-from bridge.ops.context import JournalContext
-from bridge.ops.status.bypassed import unseen_rows
 from tests.integration.conftest import LONG_SESSIONS
 from tests.integration.outbox_stage import OutboxStage
 from tests.service.port import served

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from bridge.admin.context import JournalContext
 from bridge.kafka.state.cursors import CommittedCursor
-from bridge.ops.context import JournalContext
 from tests.ops.shop import Shop
 
 pytestmark = pytest.mark.parametrize("command", ["status", "check --connect"])

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 import bridge
+from bridge.admin.losses import open_losses
 from bridge.core.model.losses import LossCause
 from bridge.envelope.lost_events import acknowledgement_notes, given_up_note
 from bridge.envelope.parked_codec import ParkedLedger
-from bridge.ops.audit.losses import open_losses
 
 
 @pytest.mark.parametrize("cause", LossCause)

@@ -1,6 +1,6 @@
 """Columns for a terminal."""
 
-from bridge.ops.text import columns
+from bridge.admin.text import columns
 
 
 def test_cells_that_look_like_numbers_stay_as_they_are():

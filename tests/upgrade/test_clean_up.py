@@ -5,8 +5,8 @@ from functools import partial
 
 import pytest
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
-from bridge.ops.context import JournalContext
 from tests.hostile.relays import Relay
 from tests.integration.cleaning import clean_up, left_by_clean_up
 from tests.integration.outbox_stage import OutboxStage

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Collection, Iterator, Mapping
 
+from bridge.admin.check_result import CheckResult
+from bridge.admin.context import JournalContext
 from bridge.errors import BridgeError, ConfigError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.acl.probe import denied_acls
@@ -10,8 +12,6 @@ from bridge.kafka.acl.required import Acl, Resource, required_acls
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.settings import TRANSACTION_TIMEOUT_MS
 from bridge.kafka.produce.choice import choose_publisher
-from bridge.ops.check.result import CheckResult
-from bridge.ops.context import JournalContext
 
 __all__ = ["ABOUT", "broker_problems", "check_acls", "check_brokers", "check_publisher"]
 

@@ -5,17 +5,17 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from bridge.admin.check_result import CheckResult
+from bridge.admin.context import JournalContext
+from bridge.adopt.discover.database import DatabaseSurvey
+from bridge.adopt.discover.sample import encoded_rows
+from bridge.adopt.discover.tables import TableFacts
+from bridge.adopt.learning.evidence import Evidence, SeenRows, TopicSearch
+from bridge.adopt.learning.proof import prove
+from bridge.adopt.learning.sources import MAJORITY
+from bridge.adopt.learning.topic_survey import TopicSurvey
 from bridge.config.journal import Journal
 from bridge.errors import BridgeError
-from bridge.ops.check.result import CheckResult
-from bridge.ops.context import JournalContext
-from bridge.ops.discover.database import DatabaseSurvey
-from bridge.ops.discover.learning.evidence import Evidence, SeenRows, TopicSearch
-from bridge.ops.discover.learning.proof import prove
-from bridge.ops.discover.learning.sources import MAJORITY
-from bridge.ops.discover.learning.topic_survey import TopicSurvey
-from bridge.ops.discover.sample import encoded_rows
-from bridge.ops.discover.tables import TableFacts
 
 __all__ = ["check_poller_records"]
 

@@ -4,11 +4,11 @@ import json
 from collections.abc import Iterator
 from contextlib import closing
 
+from bridge.admin.check_result import CheckResult
+from bridge.admin.context import JournalContext
+from bridge.adopt.discover.database import DatabaseSurvey
+from bridge.adopt.discover.poller import missed_sent_values
 from bridge.journals.registry import open_outbox_table
-from bridge.ops.check.result import CheckResult
-from bridge.ops.context import JournalContext
-from bridge.ops.discover.database import DatabaseSurvey
-from bridge.ops.discover.poller import missed_sent_values
 
 __all__ = ["check_sent_values"]
 

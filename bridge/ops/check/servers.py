@@ -4,6 +4,23 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
 from functools import cache
 
+from bridge.admin.check_result import (
+    CheckResult,
+    Level,
+    catch_errors,
+    result_of_error,
+    result_of_finding,
+)
+from bridge.admin.context import JournalContext
+from bridge.admin.cursors import identity_mismatch, read_cursors_or_fail
+from bridge.admin.health.bypassed import bypassed_finding, unseen_rows
+from bridge.admin.health.clean_up import clean_up_report
+from bridge.admin.health.id_reuse import id_reuse_problem
+from bridge.admin.health.lag import open_journal_health, unpublished_rows
+from bridge.admin.health.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
+from bridge.admin.install_remarks import placement
+from bridge.admin.topic_plan import TAG_ROWS
+from bridge.adopt.discover.differences import zone_problems
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.envelope.records import TopicFacts
@@ -21,13 +38,6 @@ from bridge.ops.check import brokers as broker_checks
 from bridge.ops.check.brokers import check_acls, check_publisher
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.poller_records import check_poller_records
-from bridge.ops.check.result import (
-    CheckResult,
-    Level,
-    catch_errors,
-    result_of_error,
-    result_of_finding,
-)
 from bridge.ops.check.schemas import check_registry
 from bridge.ops.check.sent_mark import check_sent_values
 from bridge.ops.check.topics import (
@@ -36,16 +46,6 @@ from bridge.ops.check.topics import (
     check_known_topics,
     check_tag_topic,
 )
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
-from bridge.ops.discover.differences import zone_problems
-from bridge.ops.install_remarks import placement
-from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
-from bridge.ops.status.clean_up import clean_up_report
-from bridge.ops.status.collect import open_journal_health, unpublished_rows
-from bridge.ops.status.id_reuse import id_reuse_problem
-from bridge.ops.status.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
-from bridge.ops.topic_plan import TAG_ROWS
 from bridge.relay.hints import complete_hint
 from bridge.relay.risks import hint_of, risk_refusal, risks_at_init, set_up_risks
 from bridge.relay.start_check import ignored_start, require_first_cursor

@@ -3,13 +3,13 @@
 from abc import ABC, abstractmethod
 from dataclasses import replace
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import cursors_in_use, update_cursors
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.routing import changes_format, routing_changes
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import routing_of
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import cursors_in_use, update_cursors
 from bridge.relay.clean_up_proof import revoke_proofs
 
 __all__ = ["FormatUpdater", "RoutingUpdater"]

@@ -5,6 +5,8 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import fencing, on_new_producers
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, PartitionSwitch, TopicIdentity
 from bridge.core.model.partition_history import switched
@@ -17,8 +19,6 @@ from bridge.kafka.admin.topic_identity import require_acceptable_topic
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.produce.open_transactions import KafkaTails
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import fencing, on_new_producers
 from bridge.relay.factory import process_name
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 

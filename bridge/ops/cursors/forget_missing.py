@@ -5,13 +5,13 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import commit_fenced
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import GapsPosition
 from bridge.errors import OperatorError
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.relay.factory import process_name
 
 __all__ = ["MissingIdExpirer"]

@@ -5,6 +5,8 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import CursorUpdate, commit_fenced
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
@@ -24,8 +26,6 @@ from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import parked_store, routing_of
 from bridge.logs import get_logger
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
 from bridge.relay.factory import process_name
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingStep

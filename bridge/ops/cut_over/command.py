@@ -5,6 +5,8 @@ from collections.abc import Collection
 from contextlib import closing
 from dataclasses import replace
 
+from bridge.admin.context import JournalContext
+from bridge.admin.cursor_reset import CursorReset
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import POLLER_NOTE, CutOver
@@ -12,16 +14,14 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import SetupError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.later_records import read_journal_records
-from bridge.ops.audit.topics import TopicRecord, read_records
-from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
 from bridge.ops.cut_over.poller.detection import is_from_poller
 from bridge.ops.cut_over.poller.plan import PollerPlan
 from bridge.ops.cut_over.poller.rows import named_topics
 from bridge.ops.reanchor.report import IfUnknown
-from bridge.ops.reanchor.reset import CursorReset
 from bridge.ops.reanchor.topic_state import tag_topics
+from bridge.reconcile.later_records import read_journal_records
+from bridge.reconcile.topics import TopicRecord, read_records
 
 __all__ = ["CutOverCommand", "is_cut_over"]
 

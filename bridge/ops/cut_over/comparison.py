@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from confluent_kafka import Message
 
+from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.formats.transforms import TRACE_HEADERS
@@ -16,7 +17,6 @@ from bridge.envelope.headers import Header
 from bridge.envelope.records import OutboundRecord, TopicFacts
 from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
-from bridge.ops.context import JournalContext
 
 __all__ = ["ComparedRecord", "Digests", "Part", "RelayRecords", "digest", "ignored_headers"]
 

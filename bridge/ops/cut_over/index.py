@@ -11,9 +11,9 @@ from confluent_kafka import Message
 
 from bridge.envelope.cut_over import ConnectorEvent
 from bridge.kafka.client.offsets import PartitionId
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import TopicRecord, record_of
 from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part
+from bridge.reconcile.temp_database import TempDatabase
+from bridge.reconcile.topics import TopicRecord, record_of
 
 __all__ = ["ConnectorIndex", "JournalEvent", "Match", "PartitionEvidence"]
 

@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from functools import partial
 
+from bridge.admin.context import JournalContext
 from bridge.clock import wall_clock_ms
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import RecordFacts, is_same_event
@@ -22,12 +23,6 @@ from bridge.errors import OperatorError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.logs import get_logger
-from bridge.ops.audit.event_facts import event_id_facts
-from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
-from bridge.ops.audit.retention import CLOCK_SKEW_MS
-from bridge.ops.audit.tombstones import Tombstones
-from bridge.ops.audit.topics import read_messages
-from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import Part, digest, ignored_headers
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match, PartitionEvidence
@@ -37,6 +32,11 @@ from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
+from bridge.reconcile.event_facts import event_id_facts
+from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
+from bridge.reconcile.retention import CLOCK_SKEW_MS
+from bridge.reconcile.tombstones import Tombstones
+from bridge.reconcile.topics import read_messages
 from bridge.relay.backfill_order import doubtful_backfill_keys
 
 __all__ = ["Choices", "CutOverPlan", "refusal", "topic_ends"]

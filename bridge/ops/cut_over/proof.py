@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import partial
 
+from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
@@ -11,14 +12,13 @@ from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
-from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
-from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.topics import read_messages
-from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part, RelayRecords, digest
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match
 from bridge.ops.cut_over.remedy import Sample, find_remedy
 from bridge.ops.cut_over.report import ComparisonReport, RecordDifference
+from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
+from bridge.reconcile.placement import Placement
+from bridge.reconcile.topics import read_messages
 
 __all__ = ["Proof"]
 

@@ -8,6 +8,8 @@ from typing import Any, NamedTuple, get_args
 
 from pydantic import ValidationError
 
+from bridge.admin.context import JournalContext
+from bridge.admin.text import printable
 from bridge.config import Config
 from bridge.config.debezium import Debezium
 from bridge.core.model.rows import JournalRow
@@ -22,10 +24,8 @@ from bridge.envelope.formats.debezium_columns import (
 from bridge.envelope.formats.debezium_converters import Converter
 from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 from bridge.errors import BridgeError
-from bridge.ops.audit.journal_rows import id_column
-from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import ComparedRecord, Part
-from bridge.ops.text import printable
+from bridge.reconcile.journal_rows import id_column
 
 __all__ = ["Remedy", "Sample", "find_remedy"]
 

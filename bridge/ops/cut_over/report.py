@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
+from bridge.admin.text import columns, printable
 from bridge.ops.cut_over.comparison import ComparedRecord, Part
 from bridge.ops.cut_over.index import JournalEvent
 from bridge.ops.cut_over.remedy import Remedy
-from bridge.ops.text import columns, printable
 
 __all__ = ["ComparisonReport", "CutOverReport", "EventKind", "RecordDifference"]
 

@@ -1,10 +1,12 @@
 """Read and format a journal's parked entities and dead letters."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from bridge.admin.context import JournalContext
+from bridge.admin.health.parked import summary_of
+from bridge.admin.text import age, printable
 from bridge.config import Config
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkedEntity
@@ -14,45 +16,15 @@ from bridge.envelope.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEA
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import read_partition
-from bridge.ops.context import JournalContext
-from bridge.ops.text import age, printable
 
 __all__ = [
-    "ParkedSummary",
     "dead_letter_json",
     "dead_letter_text",
     "dead_letters",
     "entity_name",
     "parked_json",
     "parked_text",
-    "summary_of",
 ]
-
-
-@dataclass(frozen=True, slots=True)
-class ParkedSummary:
-    """Totals of a journal's parked events.
-
-    Attributes:
-        oldest_ms: when the oldest entity was parked; None if nothing is parked.
-        requested: entities with a pending release request.
-    """
-
-    entities: int
-    events: int
-    oldest_ms: int | None
-    requested: int
-
-
-def summary_of(ledger: ParkedLedger) -> ParkedSummary:
-    """Return the totals of a ledger."""
-    entities = ledger.entities.values()
-    return ParkedSummary(
-        entities=len(entities),
-        events=sum(entity.count for entity in entities),
-        oldest_ms=min((entity.parked_at_ms for entity in entities), default=None),
-        requested=len(ledger.requests.keys() & ledger.entities.keys()),
-    )
 
 
 def dead_letters(

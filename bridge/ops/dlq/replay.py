@@ -3,6 +3,8 @@
 import secrets
 from collections.abc import Iterable, Mapping
 
+from bridge.admin.context import JournalContext
+from bridge.admin.identity import operator_name
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
@@ -12,8 +14,6 @@ from bridge.errors import ConfigError
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import request_release
-from bridge.ops.context import JournalContext
-from bridge.ops.identity import operator_name
 from bridge.retry import attempts
 
 __all__ = ["ReleaseResults", "find_parked", "release"]

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import Any
 
+from bridge.admin.text import age, printable
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
-from bridge.ops.text import age, printable
 from bridge.projections.hints import command
 from bridge.projections.stores.control import SkippedEvent, WaitingEntity
 

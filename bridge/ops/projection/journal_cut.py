@@ -20,6 +20,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import cursors_in_use
+from bridge.admin.progress import ProgressCallback, with_progress
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.rows import (
     JournalRow,
@@ -36,14 +39,11 @@ from bridge.journals.ports.verify import RowState
 from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.audit.progress import ProgressCallback, with_progress
-from bridge.ops.audit.topics import read_records
-from bridge.ops.audit.whole_journal import WholeJournal, shown_key
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import cursors_in_use
 from bridge.ops.projection.spool import EventSpool, SpooledEvent
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
+from bridge.reconcile.topics import read_records
+from bridge.reconcile.whole_journal import WholeJournal, shown_key
 
 __all__ = ["JournalCut"]
 

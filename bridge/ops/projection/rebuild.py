@@ -8,6 +8,8 @@ from functools import partial
 from itertools import groupby, islice
 from typing import TypeVar
 
+from bridge.admin.context import JournalContext
+from bridge.admin.progress import ProgressCallback
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.digests import forgotten
@@ -25,8 +27,6 @@ from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.logs import get_logger
-from bridge.ops.audit.progress import ProgressCallback
-from bridge.ops.context import JournalContext
 from bridge.ops.projection.journal_cut import JournalCut
 from bridge.ops.projection.spool import EventSpool
 from bridge.ops.projection.topics import SubscribedTopics

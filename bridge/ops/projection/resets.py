@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
+from bridge.admin.identity import operator_name
 from bridge.config import Config
 from bridge.errors import ConfigError, OperatorError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import kafka_settings
-from bridge.ops.identity import operator_name
 from bridge.projections.rebuild_mark import events_left
 from bridge.projections.repairs import Repairs, Restart
 from bridge.projections.replays import replays_of_other

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from bridge.core.model.rows import EncodedRowKey
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.outbound import OutboundRecord
-from bridge.ops.audit.temp_database import TempDatabase
+from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["EventSpool", "SpooledEvent"]
 

@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from bridge.admin.text import age, columns, printable
 from bridge.config import Config
 from bridge.core.projection.offsets import StoredOffset
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import kafka_settings
 from bridge.ops.projection.topics import SubscribedTopics
-from bridge.ops.text import age, columns, printable
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, unmarked
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure

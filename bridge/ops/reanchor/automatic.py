@@ -3,6 +3,9 @@
 from collections.abc import Mapping
 from contextlib import closing, suppress
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import cursors_in_use
+from bridge.admin.pause import relays_paused
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
@@ -15,9 +18,6 @@ from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import kafka_topics, read_parked
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import cursors_in_use
-from bridge.ops.pause import relays_paused
 from bridge.ops.reanchor.reanchorer import Reanchorer
 from bridge.ops.reanchor.report import Difference
 

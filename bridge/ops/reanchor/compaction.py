@@ -12,16 +12,16 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
+from bridge.admin.context import JournalContext
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
-from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.retention import Retention
-from bridge.ops.audit.row_order import RowOrder
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.tombstones import Tombstones
-from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.topic_index import LastRecord, TopicIndex
+from bridge.reconcile.placement import Placement
+from bridge.reconcile.retention import Retention
+from bridge.reconcile.row_order import RowOrder
+from bridge.reconcile.temp_database import TempDatabase
+from bridge.reconcile.tombstones import Tombstones
 
 __all__ = ["SupersededEvents"]
 

@@ -6,6 +6,9 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TextIO
 
+from bridge.admin.context import JournalContext
+from bridge.admin.losses import known_losses
+from bridge.admin.start_point import StartPoint
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts
 from bridge.core.model.cursor import Cursor
@@ -22,21 +25,18 @@ from bridge.journals.shared.restores.witness import (
 )
 from bridge.journals.shared.trigger.renumbering import RenumberedSource, renumbered
 from bridge.logs import get_logger
-from bridge.ops.audit.event_numbers import EventNumbers
-from bridge.ops.audit.journal_rows import id_column, rows_from
-from bridge.ops.audit.losses import known_losses
-from bridge.ops.audit.row_order import RowOrder
-from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import read_records
-from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.compaction import SupersededEvents
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.reinstallation import TriggerHistory, trigger_history
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
-from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
 from bridge.ops.reanchor.topic_state import TopicState, needs_cut_over, read_topic_state
 from bridge.ops.reanchor.unknown_age import RowsOfUnknownAge
+from bridge.reconcile.event_numbers import EventNumbers
+from bridge.reconcile.journal_rows import id_column, rows_from
+from bridge.reconcile.row_order import RowOrder
+from bridge.reconcile.sources import open_source
+from bridge.reconcile.topics import read_records
 
 __all__ = ["TopicDiff", "compare_with_topics"]
 

@@ -10,10 +10,10 @@ from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
-from bridge.ops.audit.event_facts import numbered_facts, with_content
-from bridge.ops.audit.event_numbers import EventMatch, EventNumbers
-from bridge.ops.audit.journal_rows import event_id_of
 from bridge.ops.reanchor.topic_index import Presence, TopicIndex
+from bridge.reconcile.event_facts import numbered_facts, with_content
+from bridge.reconcile.event_numbers import EventMatch, EventNumbers
+from bridge.reconcile.journal_rows import event_id_of
 
 __all__ = ["MissingRecordFilter", "MissingRecords"]
 

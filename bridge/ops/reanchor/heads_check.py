@@ -2,12 +2,12 @@
 
 from contextlib import closing
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.heads import ListsEntities
 from bridge.kafka.factory import published_heads
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.context import JournalContext
+from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["START_OVER", "require_no_entity_behind"]
 

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
-from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.seal import seal_of
 
 __all__ = ["LogLoss", "describe_marked_rows", "find_log_loss"]

@@ -6,6 +6,10 @@ from functools import partial
 from itertools import groupby
 from typing import TextIO
 
+from bridge.admin.cursor_reset import CursorReset
+from bridge.admin.health.bypassed import bypassed_finding, unseen_rows
+from bridge.admin.losses import describe_losses
+from bridge.admin.start_point import last_rejected_number
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
@@ -19,13 +23,9 @@ from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
 from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
-from bridge.ops.audit.losses import describe_losses
 from bridge.ops.reanchor.diff import TopicDiff, compare_with_topics
 from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
-from bridge.ops.reanchor.reset import CursorReset
-from bridge.ops.reanchor.start_point import last_rejected_number
-from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
 from bridge.ops.verify.run import verify
 from bridge.relay.clean_up_proof import revoke_proofs
 

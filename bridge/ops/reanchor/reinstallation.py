@@ -10,6 +10,8 @@ from contextlib import closing
 from itertools import chain
 from typing import NamedTuple
 
+from bridge.admin.context import JournalContext
+from bridge.admin.start_point import StartPoint
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import ROUNDING_MS, IdKind, RowFacts, is_rewritten, is_same_event
 from bridge.core.model.cursor import Cursor
@@ -17,11 +19,9 @@ from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
 from bridge.journals.shared.trigger.renumbering import Renumbering
-from bridge.ops.audit.event_numbers import KNOWN_EVENTS, EventNumbers, EventOrigin, KnownEvent
-from bridge.ops.audit.journal_rows import id_column, rows_from
-from bridge.ops.context import JournalContext
-from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_state import TopicState
+from bridge.reconcile.event_numbers import KNOWN_EVENTS, EventNumbers, EventOrigin, KnownEvent
+from bridge.reconcile.journal_rows import id_column, rows_from
 
 __all__ = ["TriggerHistory", "trigger_history"]
 

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import Literal, TextIO
 
+from bridge.admin.text import columns
 from bridge.core.model.parking import MAX_RUNS, Runs
 from bridge.core.model.rows import JournalRow, persistence_id_text
 from bridge.errors import OperatorError
 from bridge.ops.reanchor.topic_index import LostRecord
-from bridge.ops.text import columns
 
 __all__ = ["DiffReport", "Difference", "IfUnknown"]
 

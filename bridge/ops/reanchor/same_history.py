@@ -11,6 +11,8 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import commit_fenced
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.compare.answer import Answer
@@ -26,13 +28,11 @@ from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.audit.event_facts import numbered_facts, record_facts, with_content
-from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import TopicRecord, journal_topics, read_records
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.ops.reanchor.heads_check import START_OVER, require_no_entity_behind
 from bridge.ops.reanchor.seal import seal_of
+from bridge.reconcile.event_facts import numbered_facts, record_facts, with_content
+from bridge.reconcile.sources import open_source
+from bridge.reconcile.topics import TopicRecord, journal_topics, read_records
 from bridge.relay.factory import process_name
 from bridge.relay.shard.loss_notes import LossNotes
 

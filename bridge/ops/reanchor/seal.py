@@ -4,6 +4,7 @@ from collections.abc import Collection
 from contextlib import closing
 from functools import partial
 
+from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position
@@ -14,7 +15,6 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.ports.seal import Seal, Sealable
 from bridge.journals.registry import open_journal, open_outbox
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.context import JournalContext
 
 __all__ = ["apply_seal", "seal_of"]
 

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import RecordFacts, RowFacts, is_rewritten, is_same_event
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import TopicRecord
+from bridge.reconcile.temp_database import TempDatabase
+from bridge.reconcile.topics import TopicRecord
 
 __all__ = ["LastRecord", "LostRecord", "Presence", "TopicIndex"]
 

@@ -3,18 +3,18 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
+from bridge.admin.context import JournalContext
+from bridge.admin.start_point import StartPoint
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.journal_rows import rows_from
-from bridge.ops.audit.placement import Placement, grown_topics
-from bridge.ops.audit.retention import Retention
-from bridge.ops.audit.topics import are_topics_known, journal_topics
-from bridge.ops.context import JournalContext
-from bridge.ops.reanchor.start_point import StartPoint
+from bridge.reconcile.journal_rows import rows_from
+from bridge.reconcile.placement import Placement, grown_topics
+from bridge.reconcile.retention import Retention
+from bridge.reconcile.topics import are_topics_known, journal_topics
 
 __all__ = ["TopicState", "needs_cut_over", "read_topic_state", "tag_topics"]
 

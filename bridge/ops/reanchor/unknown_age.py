@@ -2,12 +2,12 @@
 
 from contextlib import ExitStack, closing
 
+from bridge.admin.context import JournalContext
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_verify_source
-from bridge.ops.audit.event_facts import event_id_facts
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.context import JournalContext
+from bridge.reconcile.event_facts import event_id_facts
+from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["RowsOfUnknownAge"]
 

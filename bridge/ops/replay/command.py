@@ -9,6 +9,8 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import lru_cache
 
+from bridge.admin.context import JournalContext
+from bridge.admin.progress import ProgressCallback, with_progress
 from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import EncodedRowKey, JournalRow, UnreadableRow, persistence_id_bytes
 from bridge.core.relay.batching import Encoded, EncodedBlock, single_rows
@@ -22,10 +24,6 @@ from bridge.kafka.acl.required import replay_transactional_id
 from bridge.kafka.factory import topic_names
 from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.audit.progress import ProgressCallback, with_progress
-from bridge.ops.audit.topics import read_records
-from bridge.ops.audit.whole_journal import WholeJournal, shown_key
-from bridge.ops.context import JournalContext
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.replay.deleted_events import PublishedEvents
 from bridge.ops.replay.reinstalled_rows import misplaced_rows
@@ -33,6 +31,8 @@ from bridge.ops.replay.report import ReplayCounts
 from bridge.ops.replay.selection import EventFilter, RowSelection
 from bridge.ops.replay.spool import RowSpool
 from bridge.ops.replay.table_rows import TableRows
+from bridge.reconcile.topics import read_records
+from bridge.reconcile.whole_journal import WholeJournal, shown_key
 from bridge.relay.shard_factory import BATCH_BYTES
 
 __all__ = ["Replay"]

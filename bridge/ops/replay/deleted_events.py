@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
+from bridge.admin.context import JournalContext
+from bridge.admin.progress import ProgressCallback
 from bridge.core.model.rows import EncodedRowKey, persistence_id_bytes
-from bridge.ops.audit.progress import ProgressCallback
-from bridge.ops.audit.topics import journal_topics, read_records
-from bridge.ops.context import JournalContext
 from bridge.ops.replay.selection import EventFilter
+from bridge.reconcile.topics import journal_topics, read_records
 
 __all__ = ["PublishedEvents"]
 

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from itertools import groupby
 from typing import NamedTuple
 
+from bridge.admin.context import JournalContext
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import is_later
 from bridge.core.model.rows import EncodedRowKey
 from bridge.journals.registry import renumbering_of
-from bridge.ops.audit.row_order import RowOrder
-from bridge.ops.context import JournalContext
 from bridge.ops.replay.spool import RowSpool
+from bridge.reconcile.row_order import RowOrder
 
 __all__ = ["MisplacedRow", "misplaced_rows"]
 

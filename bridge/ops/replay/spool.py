@@ -7,7 +7,7 @@ from itertools import chain, islice
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import EncodedRowKey, JournalRow, new_row, persistence_id_bytes
-from bridge.ops.audit.temp_database import TempDatabase
+from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["RowSpool"]
 

@@ -15,17 +15,17 @@ from contextlib import closing
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
+from bridge.admin.context import JournalContext
+from bridge.admin.progress import ProgressCallback
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
 from bridge.core.model.rows import EncodedRowKey, JournalRow, persistence_id_bytes, with_fields
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
-from bridge.ops.audit.event_numbers import EventNumbers
-from bridge.ops.audit.journal_rows import rows_from, slowest_of
-from bridge.ops.audit.progress import ProgressCallback
-from bridge.ops.audit.topics import journal_topics
-from bridge.ops.context import JournalContext
 from bridge.ops.replay.selection import RowSelection
+from bridge.reconcile.event_numbers import EventNumbers
+from bridge.reconcile.journal_rows import rows_from, slowest_of
+from bridge.reconcile.topics import journal_topics
 
 __all__ = ["TableRows"]
 

@@ -7,10 +7,23 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 
+from bridge.admin.context import JournalContext
+from bridge.admin.cursors import (
+    identity_mismatch,
+    read_cursors_or_fail,
+    slowest_cursor,
+)
+from bridge.admin.health.bypassed import bypassed_finding, unseen_rows
+from bridge.admin.health.clean_up import clean_up_report
+from bridge.admin.health.id_reuse import id_reuse_problem
+from bridge.admin.health.lag import LAG_LIMIT, open_journal_health, unpublished_rows
+from bridge.admin.health.parked import ParkedSummary, summary_of
+from bridge.admin.health.slot import retained_wal_problems
+from bridge.admin.losses import losses_in_database, open_losses
 from bridge.config import Config
 from bridge.core.clean_up import CleanUpReport
 from bridge.core.gaps import MAX_MISSING
-from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.relay.resharding import unfinished
@@ -29,30 +42,12 @@ from bridge.journals.ports.health import (
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.membership import GroupMember
-from bridge.kafka.factory import pause_store, published_heads, relay_group
+from bridge.kafka.factory import pause_store, relay_group
 from bridge.kafka.state.cursors import CommittedCursor
-from bridge.ops.audit.losses import losses_in_database, open_losses
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.show import (
-    identity_mismatch,
-    read_cursors_or_fail,
-    slowest_cursor,
-)
-from bridge.ops.dlq.listing import ParkedSummary, summary_of
-from bridge.ops.status.bypassed import bypassed_finding, unseen_rows
-from bridge.ops.status.clean_up import clean_up_report
 from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
-from bridge.ops.status.id_reuse import id_reuse_problem
-from bridge.ops.status.slot import retained_wal_problems
 from bridge.relay.position_text import backfills_by_id
 
-__all__ = ["JournalStatus", "collect_status", "open_journal_health", "unpublished_rows"]
-
-LAG_LIMIT = 100_000
-"""The most rows counted: a status must not take as long as catching up."""
-
-
-_CURSOR_REREADS = 3
+__all__ = ["JournalStatus", "collect_status"]
 
 
 @dataclass
@@ -124,39 +119,6 @@ def collect_status(config: Config, journal: str) -> JournalStatus:
         BridgeError: the brokers cannot be reached.
     """
     return _Collector(JournalContext(config, journal)).collect()
-
-
-def unpublished_rows(
-    context: JournalContext, health: JournalHealth, cursor: Cursor | None
-) -> Lag | None:
-    """Count the unpublished rows. Return None for ``start: now`` without a cursor."""
-    if cursor is not None:
-        return _lag_after(context, health, cursor)
-    wants_all = context.journal.start == "beginning"
-    return health.lag(None, LAG_LIMIT) if wants_all else None
-
-
-def _lag_after(context: JournalContext, health: JournalHealth, cursor: Cursor) -> Lag:
-    """Count from a later cursor if the relays have released the log since this one was read."""
-    for _ in range(_CURSOR_REREADS):
-        try:
-            return health.lag(cursor.position, LAG_LIMIT)
-        except BridgeError as e:
-            if e.code != "log-lost":
-                raise
-            found = context.cursors()
-            latest = furthest_behind(stored.cursor for stored in found)
-            if latest is None or latest.position == cursor.position:
-                raise
-            cursor = latest
-    return health.lag(cursor.position, LAG_LIMIT)
-
-
-def open_journal_health(context: JournalContext) -> JournalHealth:
-    """Open a journal's health queries, with the published heads if its ordering needs them."""
-    unordered = not context.journal.capabilities.has_commit_order
-    heads = published_heads(context.config, context.name, context.topics) if unordered else None
-    return context.open_health(heads)
 
 
 class _Collector:

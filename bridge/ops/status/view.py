@@ -4,19 +4,19 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
+from bridge.admin.cursors import cursor_json, cursor_lines
+from bridge.admin.health.bypassed import BYPASSED_LIMIT
+from bridge.admin.health.clean_up import clean_up_text
+from bridge.admin.health.parked import ParkedSummary
+from bridge.admin.health.slot import retained_wal_text, switchover_json, switchover_text
+from bridge.admin.losses import describe_loss, loss_hint, losses_json
+from bridge.admin.text import age, at_least, columns
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
 from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
-from bridge.ops.audit.losses import describe_loss, loss_hint, losses_json
-from bridge.ops.cursors.show import cursor_json, cursor_lines
-from bridge.ops.dlq.listing import ParkedSummary
-from bridge.ops.status.bypassed import BYPASSED_LIMIT
-from bridge.ops.status.clean_up import clean_up_text
 from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
-from bridge.ops.status.slot import retained_wal_text, switchover_json, switchover_text
-from bridge.ops.text import age, at_least, columns
 from bridge.relay.position_text import position_text
 
 __all__ = ["status_json", "status_text"]

@@ -6,11 +6,11 @@ from functools import cache
 
 from bridge.envelope.cut_over import CutOver
 from bridge.kafka.client.offsets import PartitionId
-from bridge.ops.audit.retention import Retention
 from bridge.ops.verify.compaction import Compaction
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.spill import Spill
+from bridge.reconcile.retention import Retention
 
 __all__ = ["Absences", "EventInTopic"]
 

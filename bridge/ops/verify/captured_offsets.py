@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partition_history import PartitionHistory
@@ -15,10 +16,9 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.placement import grown_topics
-from bridge.ops.audit.sources import open_current_source
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.report import FindingKind
+from bridge.reconcile.placement import grown_topics
+from bridge.reconcile.sources import open_current_source
 from bridge.retry import attempts
 
 __all__ = ["CapturedOffsets", "capture_offsets", "open_at_capture"]

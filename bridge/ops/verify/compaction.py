@@ -7,16 +7,16 @@ is a tombstone or precedes one: Kafka removes a tombstone last.
 from collections.abc import Callable, Iterable
 from functools import cached_property, lru_cache
 
+from bridge.admin.context import JournalContext
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
 from bridge.journals.registry import renumbering_of
-from bridge.ops.audit.row_order import RowOrder
-from bridge.ops.audit.tombstones import Tombstones
-from bridge.ops.audit.topics import TopicRecord
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.merge import ExpectedRecord
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.spill import Newest, Spill
+from bridge.reconcile.row_order import RowOrder
+from bridge.reconcile.tombstones import Tombstones
+from bridge.reconcile.topics import TopicRecord
 
 __all__ = ["Compaction"]
 

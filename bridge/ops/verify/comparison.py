@@ -4,13 +4,12 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from typing import NamedTuple, cast
 
+from bridge.admin.progress import ProgressCallback, no_progress, with_progress
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partitioners import partition_by
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
-from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
-from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.verify.absences import Absences
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.merge import (
@@ -28,6 +27,7 @@ from bridge.ops.verify.report import Example, FindingKind, Report
 from bridge.ops.verify.selected_rows import entity_batches
 from bridge.ops.verify.selection import Selection
 from bridge.ops.verify.spill import Spill
+from bridge.reconcile.topics import TopicRecord
 
 __all__ = ["Comparison", "TopicInterner", "VerifyFinding"]
 

@@ -2,11 +2,11 @@
 
 from contextlib import closing
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.journals.ports.heads import ListsEntities
 from bridge.kafka.factory import published_heads
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.report import Example, FindingKind, Report
 from bridge.ops.verify.selection import Selection
 

@@ -20,13 +20,12 @@ from contextlib import closing
 
 from cachetools import LRUCache
 
+from bridge.admin.context import JournalContext
+from bridge.admin.progress import ProgressCallback
 from bridge.core.model.rows import EncodedRowKey, RowKey, persistence_id_bytes
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.later_records import read_journal_records
-from bridge.ops.audit.progress import ProgressCallback
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.absences import EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, open_at_capture
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
@@ -35,6 +34,7 @@ from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.selected_rows import entity_batches
 from bridge.ops.verify.selection import Selection
 from bridge.ops.verify.spill import Spill
+from bridge.reconcile.later_records import read_journal_records
 
 __all__ = ["Candidates", "IncrementalCheck", "RecentSequenceNumbers"]
 

@@ -6,15 +6,15 @@ from collections.abc import Iterable
 from contextlib import closing
 from itertools import groupby, islice
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.errors import SetupError
 from bridge.journals.ports.verify import SourceEvent
 from bridge.journals.registry import open_outbox_table
 from bridge.journals.shared.outbox_table import BLOCK_ROWS
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.comparison import VerifyFinding
 from bridge.ops.verify.report import FindingKind
+from bridge.reconcile.temp_database import TempDatabase
 from bridge.relay.clean_up_proof import add_verified
 
 __all__ = ["ReceiptWriter"]

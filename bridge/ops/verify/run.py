@@ -30,20 +30,14 @@ from dataclasses import replace
 from functools import partial
 from itertools import chain
 
+from bridge.admin.context import JournalContext
+from bridge.admin.losses import known_losses
+from bridge.admin.progress import ProgressCallback, no_progress, with_progress
 from bridge.config import Config
 from bridge.core.model.partitioners import java_hash
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.audit.later_records import read_journal_records
-from bridge.ops.audit.losses import known_losses
-from bridge.ops.audit.numbered_source import NumberedSource
-from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
-from bridge.ops.audit.retention import Retention
-from bridge.ops.audit.temp_database import TempDatabase
-from bridge.ops.audit.topics import TopicRecord, read_records
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.absences import Absences, EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets, open_at_capture
 from bridge.ops.verify.compaction import Compaction
@@ -54,6 +48,12 @@ from bridge.ops.verify.report import Example, FindingKind, Report
 from bridge.ops.verify.selected_rows import selected_rows
 from bridge.ops.verify.selection import Selection, bucket_count
 from bridge.ops.verify.spill import Spill
+from bridge.reconcile.later_records import read_journal_records
+from bridge.reconcile.numbered_source import NumberedSource
+from bridge.reconcile.placement import Placement
+from bridge.reconcile.retention import Retention
+from bridge.reconcile.temp_database import TempDatabase
+from bridge.reconcile.topics import TopicRecord, read_records
 
 __all__ = ["compare", "verify"]
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from bridge.journals.ports.verify import Numbers, SourceEvent
-from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
+from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["Newest", "SeenEntities", "Spill"]
 

@@ -6,8 +6,8 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 
-from bridge.ops.audit.losses import describe_losses, loss_hint
-from bridge.ops.text import columns
+from bridge.admin.losses import describe_losses, loss_hint
+from bridge.admin.text import columns
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.watch import Round
 

@@ -10,12 +10,12 @@ import random
 from dataclasses import dataclass
 from typing import Self
 
+from bridge.admin.context import JournalContext
+from bridge.admin.losses import known_losses
+from bridge.admin.progress import ProgressCallback, no_progress
 from bridge.config import Config
 from bridge.journals.registry import purged_keys
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.audit.losses import known_losses
-from bridge.ops.audit.progress import ProgressCallback, no_progress
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.incremental import Candidates, IncrementalCheck
 from bridge.ops.verify.report import Report, ReportedFindings

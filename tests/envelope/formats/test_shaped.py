@@ -5,12 +5,12 @@ from uuid import UUID
 
 import pytest
 
+from bridge.admin.context import JournalContext
+from bridge.adopt.config_text import validated
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.inbound import InboundRecord, decode
 from bridge.envelope.records import TopicFacts
 from bridge.errors import ConfigError
-from bridge.ops.config_text import validated
-from bridge.ops.context import JournalContext
 
 _TOPIC = TopicFacts("shop.orders", "", 1, 10**6, -1, 2**63 - 1, 2**63 - 1, append_time=True)
 _COLUMNS = {"id": "id", "persistence_id": "key", "payload": "body", "tags": "orders"}

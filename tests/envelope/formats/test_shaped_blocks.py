@@ -3,11 +3,11 @@
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedBlock
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.record_bytes import record_fields
-from bridge.ops.context import JournalContext
 from tests.envelope.formats.test_shaped import _TOPIC, _config
 
 _PARTS = [

@@ -17,7 +17,7 @@ from bridge.kafka.consume.tail import read_partition, tail
 from bridge.kafka.produce import open_transactions
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.state.state_partition import StatePartition
-from bridge.ops.audit.topics import read_records
+from bridge.reconcile.topics import read_records
 
 _SETTINGS = KafkaSettings("localhost:1", {})
 _TP = ("t", 0)

@@ -2,10 +2,10 @@
 
 import pytest
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
 from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
-from bridge.ops.context import JournalContext
 from bridge.projections import MemoryStore, Projection
 from bridge.projections.worker import assemble
 from tests.logs.capture import capture_logs

@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.factory import kafka_settings, kafka_topics
-from bridge.ops.audit.topics import read_messages
+from bridge.reconcile.topics import read_messages
 from tests.docs.pages import code_blocks
 from tests.hostile.relays import Bridge, Relay
 from tests.ops.projection.site import TARGET, Site, keys

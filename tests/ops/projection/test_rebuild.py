@@ -11,13 +11,13 @@ import pytest
 from ruamel.yaml import YAML
 
 from bridge import writer
+from bridge.admin.context import JournalContext
 from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError
-from bridge.ops.audit import sources, whole_journal
-from bridge.ops.context import JournalContext
 from bridge.ops.projection import journal_cut
 from bridge.ops.projection.catch_up import CatchUp
 from bridge.projections import Event, OutageError, SqlStore
+from bridge.reconcile import sources, whole_journal
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.purging import purge_all
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject

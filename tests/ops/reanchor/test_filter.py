@@ -15,10 +15,10 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.shared.verify.digests import record_content
-from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.reconcile.topics import TopicRecord
 from tests.envelope.rows import facts, row
 
 _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import CursorUpdate
 from bridge.config import Config, load_config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import OperatorError
-from bridge.ops.context import JournalContext
-from bridge.ops.cursors.fenced_commit import CursorUpdate
 from bridge.ops.reanchor import reanchorer, reset, same_history
 from bridge.ops.reanchor.reinstallation import TriggerHistory
 from bridge.ops.reanchor.report import DiffReport

@@ -5,7 +5,7 @@ from typing import cast
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import Page
 from bridge.journals.ports.journal import JournalReader
-from bridge.ops.audit.journal_rows import all_pages
+from bridge.reconcile.journal_rows import all_pages
 from tests.envelope.rows import row
 from tests.logs.capture import capture_logs
 

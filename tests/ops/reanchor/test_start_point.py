@@ -8,17 +8,17 @@ from typing import cast
 
 import pytest
 
+from bridge.admin.context import JournalContext
+from bridge.admin.start_point import StartPoint, find_start_point
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.client.brokers import Brokers
-from bridge.ops.audit.topics import TopicRecord
-from bridge.ops.context import JournalContext
 from bridge.ops.reanchor import diff as comparison
 from bridge.ops.reanchor.diff import compare_with_topics
 from bridge.ops.reanchor.report import Difference
-from bridge.ops.reanchor.start_point import StartPoint, find_start_point
+from bridge.reconcile.topics import TopicRecord
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
 from tests.envelope.rows import facts

@@ -2,9 +2,9 @@
 
 from ruamel.yaml import YAML
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
-from bridge.ops.audit.topics import read_messages
-from bridge.ops.context import JournalContext
+from bridge.reconcile.topics import read_messages
 from tests.hostile.relays import Bridge
 
 

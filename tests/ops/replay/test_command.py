@@ -5,9 +5,9 @@ import signal
 
 import pytest
 
+from bridge.admin.progress import no_progress
 from bridge.errors import OperatorError
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
-from bridge.ops.audit.progress import no_progress
 from bridge.ops.replay.command import Replay
 from bridge.ops.replay.selection import EventFilter
 from tests.hostile.relays import Relay

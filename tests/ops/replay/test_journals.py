@@ -6,10 +6,10 @@ from uuid import uuid4
 
 import pytest
 
-from bridge.ops.audit import whole_journal
-from bridge.ops.audit.progress import no_progress
+from bridge.admin.progress import no_progress
 from bridge.ops.replay.command import Replay
 from bridge.ops.replay.selection import EventFilter
+from bridge.reconcile import whole_journal
 from bridge.writer import Event, append
 from tests.integration.purging import purge_all
 from tests.journals.cassandra.subject import BridgeSubject

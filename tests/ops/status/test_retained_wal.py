@@ -2,8 +2,8 @@
 
 import pytest
 
+from bridge.admin.health.slot import retained_wal_problems
 from bridge.journals.ports.health import RetainedLog
-from bridge.ops.status.slot import retained_wal_problems
 
 _MB = 1_000_000
 

@@ -1,7 +1,7 @@
 """Events whose copies in the outbox are gone are still explained."""
 
+from bridge.admin.context import JournalContext
 from bridge.config import load_config
-from bridge.ops.context import JournalContext
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.run import compare

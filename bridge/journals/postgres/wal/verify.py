@@ -79,7 +79,7 @@ class PostgresWalSource(PostgresSource):
 
 
 class _IdentifiedRows(PostgresSource):
-    """Rows without sequence numbers, for `bridge.ops.audit.numbered_source`, which calls `rows`."""
+    """Rows without sequence numbers, for `bridge.reconcile.numbered_source`, which calls `rows`."""
 
     def rows(self) -> Iterator[SourceEvent]:
         table = self._table

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Mapping
 
+from bridge.admin.context import JournalContext
 from bridge.envelope.cut_over import POLLER_NOTE, CutOver, is_connector_record
 from bridge.kafka.consume.tail import last_records
-from bridge.ops.audit.topics import journal_topics
-from bridge.ops.context import JournalContext
+from bridge.reconcile.topics import journal_topics
 
 __all__ = ["is_from_poller"]
 

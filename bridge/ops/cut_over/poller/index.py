@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 from bridge.core.compare.order import CLOSE_MS, OrderFacts
 from bridge.envelope.cut_over import ConnectorEvent, event_id_digest
 from bridge.kafka.client.offsets import PartitionId
-from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.verdict import (
     KeyHistory,
@@ -18,6 +17,7 @@ from bridge.ops.cut_over.poller.verdict import (
     Stray,
     TruncatedPartition,
 )
+from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["PollerIndex", "TopicCounts"]
 

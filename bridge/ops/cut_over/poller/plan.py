@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 
+from bridge.admin.context import JournalContext
 from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import persistence_id_text
@@ -13,9 +14,6 @@ from bridge.kafka.canonical_content import CanonicalContent
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges, headers_of
 from bridge.logs import get_logger
-from bridge.ops.audit.retention import CLOCK_SKEW_MS
-from bridge.ops.audit.topics import TopicRecord, read_messages, record_of
-from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.plan import Choices, refusal, topic_ends
 from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.index import PollerIndex, TopicCounts
@@ -31,6 +29,8 @@ from bridge.ops.cut_over.poller.verdict import (
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
+from bridge.reconcile.retention import CLOCK_SKEW_MS
+from bridge.reconcile.topics import TopicRecord, read_messages, record_of
 from bridge.relay.backfill_order import doubtful_backfill_keys
 from bridge.relay.take_over import TakeOver
 

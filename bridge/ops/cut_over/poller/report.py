@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from bridge.admin.text import columns
 from bridge.ops.cut_over.poller.verdict import PolledRow, RowVerdict
-from bridge.ops.text import columns
 
 __all__ = ["PollerReport"]
 

@@ -4,20 +4,20 @@ import sys
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 
+from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.canonical_content import CanonicalContent
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.audit.journal_rows import id_column, rows_from
-from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.row_order import RowOrder
-from bridge.ops.audit.tombstones import Tombstones
-from bridge.ops.context import JournalContext
 from bridge.ops.cut_over.comparison import RelayRecords, digest
 from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.verdict import PolledRow
+from bridge.reconcile.journal_rows import id_column, rows_from
+from bridge.reconcile.placement import Placement
+from bridge.reconcile.row_order import RowOrder
+from bridge.reconcile.tombstones import Tombstones
 
 __all__ = ["ids_in_table", "named_topics", "polled_rows"]
 

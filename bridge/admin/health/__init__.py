@@ -1,0 +1,1 @@
+"""Findings about a journal that `status`, `check` and the service port all show."""

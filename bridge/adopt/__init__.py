@@ -1,0 +1,1 @@
+"""Propose a configuration for a table that exists, from its rows, its poller or its connector."""

@@ -1,1 +1,0 @@
-"""Read topics and journals in bulk, for `verify`, `reanchor` and `cut-over`."""

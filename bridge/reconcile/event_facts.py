@@ -1,0 +1,47 @@
+"""Extract from rows and records the evidence that `is_same_event` weighs."""
+
+import re
+from datetime import tzinfo
+
+from bridge.core.compare.identity import IdKind, RecordFacts, RowFacts
+from bridge.core.model.rows import JournalRow
+from bridge.envelope.cut_over import event_id_digest
+from bridge.envelope.digest import row_digests
+from bridge.journals.shared.trigger.repeated_rows import UUID
+from bridge.layouts.zones import offset_ms
+from bridge.reconcile.topics import TopicRecord
+
+__all__ = ["event_id_facts", "numbered_facts", "record_facts", "with_content"]
+
+_UUID = re.compile(UUID)
+
+
+def numbered_facts(row: JournalRow) -> RowFacts:
+    """Return the facts of a row whose sequence number is that of its records, without content."""
+    return RowFacts(IdKind.SEQUENCE_NUMBER, row.sequence_nr)
+
+
+def event_id_facts(event_id: str | None) -> RowFacts:
+    """Return the facts of a row that has this event id, without content."""
+    if not event_id:
+        return RowFacts(IdKind.COUNTER, None)
+    kind = IdKind.UUID if _UUID.match(event_id) else IdKind.COUNTER
+    return RowFacts(kind, event_id_digest(event_id.encode(errors="replace")))
+
+
+def with_content(
+    facts: RowFacts, row: JournalRow, time_ms: int | None, zone: tzinfo | None
+) -> RowFacts:
+    """Add the row's payload, type and time.
+
+    Args:
+        time_ms: None if the row only has the time at which it was read.
+        zone: see `columns.timezone`.
+    """
+    shift_ms = 0 if time_ms is None else offset_ms(zone, time_ms)
+    return RowFacts(facts.id_kind, facts.id, *row_digests(row), time_ms, shift_ms)
+
+
+def record_facts(record: TopicRecord) -> RecordFacts:
+    """Return the facts of a relay's record, with its sequence number as the id."""
+    return RecordFacts(record.sequence_nr, *record.parts or ())
