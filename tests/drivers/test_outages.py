@@ -6,6 +6,7 @@ A standby server or an unknown name is a wrong URL only until a relay has commit
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 from threading import Barrier
 
@@ -60,8 +61,10 @@ def test_a_name_that_does_not_resolve(database_url, kafka, app, tmp_path, dns):
 
 @pytest.mark.usefixtures("impatient")
 def test_a_postgres_standby(kafka, app, tmp_path):
+    risks = {"accept_risks": ["standby-without-slot"]}  # this standby is never promoted
+    wal = replace(BRIDGE_WAL, journal={**BRIDGE_WAL.journal, **risks})
     with primary_server() as primary, standby_of(primary) as standby:
-        for target in (BRIDGE, BRIDGE_GAPS, BRIDGE_WAL, GENERIC):
+        for target in (BRIDGE, BRIDGE_GAPS, wal, GENERIC):
             url, name = primary.create_database(), f"{app}-{target.name}"
             stage = Stage(tmp_path, url, kafka.bootstrap_servers, name, target=target)
             moved = target.address(url).replace(f":{primary.port}", f":{standby.server.port}")

@@ -173,7 +173,7 @@ def test_rows_that_bypass_a_disabled_trigger_are_counted(
     assert bypassed_rows(owner, foreign.table(how), 10) == 0, "they are left to a re-anchor"
 
 
-def test_writer_neither_needs_nor_has_privileges_on_bridge_objects(
+def test_writer_needs_no_grant_and_can_only_read_the_lastval_sequence(
     foreign: ForeignJournal, how: Install
 ) -> None:
     foreign.install(how)
@@ -182,13 +182,16 @@ def test_writer_neither_needs_nor_has_privileges_on_bridge_objects(
     assert len(foreign.positions(how)) == 1
     privileges = foreign.rows(
         writer,
-        "SELECT relname FROM pg_class WHERE relname LIKE 'bridge%' AND CASE relkind"
-        " WHEN 'S' THEN has_sequence_privilege(oid, 'USAGE, SELECT, UPDATE')"
-        " WHEN 'r' THEN has_table_privilege(oid, 'SELECT, INSERT, UPDATE, DELETE') END"
-        " UNION SELECT proname FROM pg_proc"
+        "SELECT relname, privilege FROM pg_class,"
+        " unnest(ARRAY['USAGE', 'SELECT', 'UPDATE']) AS privilege WHERE relname LIKE 'bridge%'"
+        " AND CASE relkind WHEN 'S' THEN has_sequence_privilege(oid, privilege) END"
+        " UNION SELECT relname, 'any' FROM pg_class WHERE relname LIKE 'bridge%' AND CASE relkind"
+        " WHEN 'r' THEN has_table_privilege(oid, 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE') END"
+        " UNION SELECT proname, 'EXECUTE' FROM pg_proc"
         " WHERE proname LIKE 'bridge%' AND has_function_privilege(oid, 'EXECUTE')",
     )
-    assert privileges == []
+    # `lastval()` needs that one. Without USAGE and UPDATE, the writer cannot change the sequence.
+    assert privileges == ([("bridge_outbox_lastval", "SELECT")] if how == "outbox" else [])
 
 
 def test_names_in_the_writers_search_path_have_no_effect(
