@@ -1,6 +1,6 @@
 """Encode rows as the relay would, and compare them with the records that a poller made of them."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from bridge.admin.text import listed
@@ -13,8 +13,9 @@ from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.formats.exact_json import json_text
 from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import shortened
-from bridge.kafka.canonical_content import CanonicalContent, canonical_json, is_trace_header
+from bridge.kafka.canonical_content import canonical_json
 from bridge.kafka.consume.ranges import LogRecord
+from bridge.reconcile.content import ComparedRecord, ContentRules, form_of
 from bridge.redact import redact
 
 __all__ = ["TopicProof", "differing_headers", "prove"]
@@ -50,11 +51,11 @@ class TopicProof(NamedTuple):
 
 def prove(config: Config, journal: str, evidence: Evidence) -> list[TopicProof]:
     """Compare each pair. Further headers, and a key where the poller has none, do no harm."""
-    content = CanonicalContent(config, journal)
+    rules = ContentRules.of_poller(config, journal)
     differences: dict[str, list[str | None]] = {topic: [] for topic in evidence.record_counts}
     for pair, encoded in _encoded(config, journal, evidence):
         record = pair.record
-        found = next(_differences(record, encoded, content), None)
+        found = next(_differences(record, encoded, rules), None)
         place = f"at offset {record.offset} of partition {record.partition}"
         differences[record.topic].append(f"{place}, {found}" if found else None)
     return [
@@ -71,11 +72,13 @@ def prove(config: Config, journal: str, evidence: Evidence) -> list[TopicProof]:
 
 def differing_headers(config: Config, journal: str, evidence: Evidence) -> list[str]:
     """Return the names of the poller's headers that the configuration does not reproduce."""
-    content = CanonicalContent(config, journal)
+    # The learner decides about the headers of tracing.
+    rules = ContentRules.of_poller(config, journal)._replace(is_ignored=lambda _: False)
     names: dict[str, None] = {}
     for pair, encoded in _encoded(config, journal, evidence):
-        own = _headers(encoded.records[0]) if encoded.records else {}
-        names |= dict.fromkeys(_other_headers(pair.record, own, content))
+        theirs, ours = _reduced(rules, pair.record, next(iter(encoded.records), None))
+        differing = theirs.differing_headers(ours)
+        names |= dict.fromkeys(name for name in pair.record.headers if name in differing)
     return list(names)
 
 
@@ -88,7 +91,7 @@ def _encoded(
 
 
 def _differences(
-    record: LogRecord, encoded: EncodedRow[OutboundRecord], content: CanonicalContent
+    record: LogRecord, encoded: EncodedRow[OutboundRecord], rules: ContentRules
 ) -> Iterator[str]:
     if encoded.problem:
         yield f"bridge would park the row: {redact(encoded.problem)}"
@@ -98,34 +101,27 @@ def _differences(
         topics = ", ".join(outbound.topic for outbound in encoded.records)
         yield f"bridge would send the row to {topics or 'no topic'}"
         return
-    if record.key and record.key != own.key:
+    theirs, ours = _reduced(rules, record, own)
+    if theirs.key != ours.key:
         yield _contrast("the key", _shown(record.key), _shown(own.key))
-    theirs, ours = content.value(record.value), content.value(own.value)
-    if theirs != ours:
-        yield _value_difference(parsed(theirs), parsed(ours))
-    headers = _headers(own)
-    for name in _other_headers(record, headers, content):
-        if not is_trace_header(name):
-            shown = _shown(headers[name]) if name in headers else None
-            yield _contrast(f"the header {name}", _shown(record.headers[name]), shown)
-    if record.key and record.partition != own.partition:
+    if theirs.value != ours.value:
+        yield _value_difference(parsed(theirs.value), parsed(ours.value))
+    for name in sorted(theirs.differing_headers(ours), key=list(record.headers).index):
+        shown = _shown(dict(own.headers).get(name))
+        yield _contrast(f"the header {name}", _shown(record.headers[name]), shown)
+    if theirs.key and theirs.partition != ours.partition:
         yield f"bridge would put the key in partition {own.partition} (see topics.partitioner)"
 
 
-def _headers(record: OutboundRecord) -> dict[str, bytes]:
-    """Return the headers as a consumer gets them."""
-    return {
-        name: value.encode() if isinstance(value, str) else value or b""
-        for name, value in record.headers
-    }
-
-
-def _other_headers(
-    record: LogRecord, own: Mapping[str, bytes], content: CanonicalContent
-) -> Iterator[str]:
-    for name, value in record.headers.items():
-        if content.header(name, value) != content.header(name, own.get(name, b"")):
-            yield name
+def _reduced(
+    rules: ContentRules, record: LogRecord, own: OutboundRecord | None
+) -> tuple[ComparedRecord, ComparedRecord]:
+    """Return both records. The relay must not fill a header that the poller has left empty."""
+    theirs = rules.reduce(record.partition, record.key, record.value, record.headers.items())
+    if own is None:
+        return theirs, theirs._replace(headers=[])
+    ours = rules.reduce(own.partition, own.key, own.value, own.headers)
+    return theirs, rules.in_form(ours, form_of(*record.headers, has_key=bool(record.key)))
 
 
 def _value_difference(theirs: Any, ours: Any, path: Sequence[str] = ()) -> str:
@@ -149,5 +145,6 @@ def _contrast(part: str, theirs: str | None, ours: str | None) -> str:
     return f"{part} {has}, and bridge would send {own}"
 
 
-def _shown(data: bytes) -> str:
-    return f'"{data.decode(errors="backslashreplace")}"'
+def _shown(data: str | bytes | None) -> str | None:
+    text = data.decode(errors="backslashreplace") if isinstance(data, bytes) else data
+    return None if text is None else f'"{text}"'

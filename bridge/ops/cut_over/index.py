@@ -4,21 +4,21 @@ Other services may write to the same topics. A record whose id is no event of th
 theirs, or of a row that was deleted before `bridge init`.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from confluent_kafka import Message
 
 from bridge.envelope.cut_over import ConnectorEvent
 from bridge.kafka.client.offsets import PartitionId
-from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part
+from bridge.kafka.consume.ranges import headers_of
+from bridge.reconcile.content import MOVES, ContentRules, Digests, Part
 from bridge.reconcile.temp_database import TempDatabase
 from bridge.reconcile.topics import TopicRecord, record_of
 
 __all__ = ["ConnectorIndex", "JournalEvent", "Match", "PartitionEvidence"]
 
 _BATCH = 5_000
-_MOVES = Part.KEY | Part.PARTITION
 
 _TABLES = """
 CREATE TABLE records (
@@ -38,7 +38,7 @@ _RECORD_INDEXES = (
 )
 _EVENT_INDEX = "CREATE INDEX events_by_id ON events (id, topic)"
 _RECORDS_OF = """
-SELECT max(off), sent, part, key, value, headers, names FROM records WHERE id = ? AND topic = ?
+SELECT max(off), sent, names, part, key, value, headers FROM records WHERE id = ? AND topic = ?
 GROUP BY part
 """
 _WITHOUT_ID = "records INDEXED BY records_without_id WHERE id IS NULL AND topic = ? AND key = ?"
@@ -67,7 +67,7 @@ DELETE FROM matches WHERE before_init AND (
 _SAMPLES = f"""
 SELECT topic, id, parts, part, off FROM matches WHERE (parts <> 0) = ?
 ORDER BY row_number() OVER (PARTITION BY topic, parts ORDER BY rowid DESC),
-         parts & {_MOVES:d} DESC, topic
+         parts & {MOVES:d} DESC, topic
 LIMIT ?
 """
 _EVIDENCE = """
@@ -135,7 +135,7 @@ class Match(NamedTuple):
     @property
     def moves(self) -> bool:
         """The relay would use another key or partition."""
-        return bool(self.parts & _MOVES)
+        return bool(self.parts & MOVES)
 
 
 class PartitionEvidence(NamedTuple):
@@ -161,9 +161,9 @@ class PartitionEvidence(NamedTuple):
 class ConnectorIndex(TempDatabase):
     """Matches records with events. Add the records, then the events, then call `match`."""
 
-    def __init__(self, ignored_headers: Collection[str]) -> None:
+    def __init__(self, comparison: ContentRules) -> None:
         super().__init__(_TABLES)
-        self.ignored_headers = ignored_headers
+        self.comparison = comparison
 
     def add_records(
         self, messages: Iterable[tuple[tuple[str, int, int], Message]], source: bytes
@@ -176,19 +176,21 @@ class ConnectorIndex(TempDatabase):
                 yield record
                 continue
             topic, partition, offset = at
-            theirs = ComparedRecord.of(partition, message, self.ignored_headers)
+            theirs = self.comparison.reduce(
+                partition, message.key(), message.value(), headers_of(message)
+            )
             _, sent_ms = message.timestamp()
-            batch.append((topic, record.event_id, offset, *theirs.digests(), sent_ms))
+            batch.append((topic, record.event_id, offset, *theirs.digests(), theirs.form, sent_ms))
             if len(batch) == _BATCH:
                 self._add_batch(batch)
         self._add_batch(batch)
         for statement in _RECORD_INDEXES:
             self._rows(statement)
 
-    def records_of(self, topic: str, event_id: int | None) -> list[tuple[int, int, Digests]]:
+    def records_of(self, topic: str, event_id: int | None) -> list[tuple[int, int, str, Digests]]:
         """Return the offset, timestamp and digests of an event's last record in each partition."""
         found = self._rows(_RECORDS_OF, (event_id, topic))
-        return [(offset, sent_ms, Digests._make(rest)) for offset, sent_ms, *rest in found]
+        return [(offset, ms, form, Digests._make(rest)) for offset, ms, form, *rest in found]
 
     def has_key_without_id(self, topic: str, key: int) -> bool:
         """Return whether a record without an event id has a key with this digest."""
@@ -217,7 +219,7 @@ class ConnectorIndex(TempDatabase):
     def comparisons(self) -> tuple[dict[str, int], int, int]:
         """Count the comparisons in each topic, all differences, and those that `Match.moves`."""
         by_topic = dict(self._rows("SELECT topic, count(*) FROM matches GROUP BY topic"))
-        query = f"SELECT count(*), total(parts & {_MOVES:d} <> 0) FROM matches WHERE parts"
+        query = f"SELECT count(*), total(parts & {MOVES:d} <> 0) FROM matches WHERE parts"
         [(different, moved)] = self._rows(query)
         return by_topic, different, int(moved)
 

@@ -23,7 +23,6 @@ from bridge.errors import OperatorError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.logs import get_logger
-from bridge.ops.cut_over.comparison import Part, digest, ignored_headers
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match, PartitionEvidence
 from bridge.ops.cut_over.proof import Proof
@@ -32,6 +31,7 @@ from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
+from bridge.reconcile.content import ContentRules, Part, digest
 from bridge.reconcile.event_facts import event_id_facts
 from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
 from bridge.reconcile.retention import CLOCK_SKEW_MS
@@ -140,8 +140,8 @@ class CutOverPlan:
         self.report = CutOverReport()
         routed = {at: span for at, span in self._spans.items() if names.routes_to(at[0])}
         _log.info("reading_topics", records=sum(end - at for at, end in routed.values()))
-        ignored = ignored_headers(context.config, context.name)
-        with ConnectorIndex(ignored) as index, ExitStack() as on_failure:
+        comparison = ContentRules.of_connector(context.config, context.name)
+        with ConnectorIndex(comparison) as index, ExitStack() as on_failure:
             messages = read_messages(context.brokers.settings, routed)
             self._own = TopicIndex(index.add_records(messages, context.source))
             on_failure.callback(self.close)

@@ -5,17 +5,25 @@ from contextlib import closing
 from functools import partial
 
 from bridge.admin.context import JournalContext
+from bridge.adopt.remedy import Sample, find_remedy
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
+from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
-from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part, RelayRecords, digest
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match
-from bridge.ops.cut_over.remedy import Sample, find_remedy
 from bridge.ops.cut_over.report import ComparisonReport, RecordDifference
+from bridge.reconcile.content import (
+    ComparedRecord,
+    ContentRules,
+    Digests,
+    Part,
+    RelayRecords,
+    digest,
+)
 from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.topics import read_messages
@@ -58,8 +66,8 @@ class Proof:
         Of repeated records, a partition's last counts, and among partitions the most similar one.
         """
         found = (
-            Match(self._differences(row, topic, theirs), theirs.partition, offset, sent_ms)
-            for offset, sent_ms, theirs in self._index.records_of(topic, event_id)
+            Match(self._differences(row, topic, form, theirs), theirs.partition, offset, sent_ms)
+            for offset, sent_ms, form, theirs in self._index.records_of(topic, event_id)
         )
         return min(found, key=lambda attempt: (attempt.moves, attempt.parts), default=None)
 
@@ -68,7 +76,7 @@ class Proof:
         topic, key = event.topic, event.key
         if not self._index.has_key_without_id(topic, key):
             return None
-        ours = self._relay.content(row, topic, Digests(0, 0, 0, 0, "[]"))
+        ours = self._relay.record(row, topic)
         if isinstance(ours, str):
             return None
         return self._index.last_without_id(topic, key, digest(ours.value))
@@ -100,16 +108,17 @@ class Proof:
     def _relay_records(self, config: Config) -> RelayRecords:
         if self._schema_ids is None:
             self._schema_ids = schema_ids_of(config, self._context.name, read_only=True)
-        return RelayRecords(config, self._context.name, self._topics, self._schema_ids)
+        context = JournalContext(config, self._context.name)
+        return RelayRecords(
+            context, ContentRules.of_connector(config, context.name), self._topics, self._schema_ids
+        )
 
     def _encode(self, samples: Sequence[Sample], config: Config) -> list[ComparedRecord | str]:
         relay = self._relay_records(config)
-        return [
-            relay.content(sample.row, sample.topic, sample.theirs.digests()) for sample in samples
-        ]
+        return [relay.record(sample.row, sample.topic, sample.theirs.form) for sample in samples]
 
-    def _differences(self, row: JournalRow, topic: str, theirs: Digests) -> Part:
-        ours = self._relay.content(row, topic, theirs)
+    def _differences(self, row: JournalRow, topic: str, form: str, theirs: Digests) -> Part:
+        ours = self._relay.record(row, topic, form)
         if not isinstance(ours, str):
             return theirs.differences(ours.digests())
         if isinstance(row, UnreadableRow):
@@ -141,5 +150,8 @@ class Proof:
                     "run the command again",
                     code="kafka-unavailable",
                 )
-            theirs = ComparedRecord.of(partition, messages[0], self._index.ignored_headers)
+            message = messages[0]
+            theirs = self._index.comparison.reduce(
+                partition, message.key(), message.value(), headers_of(message)
+            )
             yield Sample(rows[event_id], topic, offset, theirs)

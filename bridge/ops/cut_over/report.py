@@ -7,9 +7,9 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from bridge.admin.text import columns, printable
-from bridge.ops.cut_over.comparison import ComparedRecord, Part
+from bridge.adopt.remedy import Remedy
 from bridge.ops.cut_over.index import JournalEvent
-from bridge.ops.cut_over.remedy import Remedy
+from bridge.reconcile.content import ComparedRecord, Part
 
 __all__ = ["ComparisonReport", "CutOverReport", "EventKind", "RecordDifference"]
 
@@ -68,10 +68,9 @@ class RecordDifference(NamedTuple):
         for part, a, b in (("key", theirs.key, ours.key), ("value", theirs.value, ours.value)):
             if a != b:
                 yield part, _excerpt(a, b), _excerpt(b, a)
-        for name in sorted({name for name, _ in (*theirs.headers, *ours.headers)}):
-            left, right = ([v for n, v in record.headers if n == name] for record in (theirs, ours))
-            if left != right:
-                yield f"header {printable(name)}", _values(left, right), _values(right, left)
+        for name in theirs.differing_headers(ours):
+            left, right = theirs.header(name), ours.header(name)
+            yield f"header {printable(name)}", _values(left, right), _values(right, left)
 
 
 @dataclass(slots=True)

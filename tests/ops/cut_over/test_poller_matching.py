@@ -6,9 +6,6 @@ from hypothesis import strategies as st
 
 from bridge.config import Config
 from bridge.core.compare.order import OrderFacts
-from bridge.kafka.canonical_content import CanonicalContent
-from bridge.ops.cut_over.comparison import digest
-from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.index import PollerIndex
 from bridge.ops.cut_over.poller.report import PollerReport
 from bridge.ops.cut_over.poller.verdict import (
@@ -18,13 +15,14 @@ from bridge.ops.cut_over.poller.verdict import (
     TruncatedPartition,
     verdict_of,
 )
+from bridge.reconcile.content import ContentRules, digest
 
 _COLUMNS = {"id": "id", "persistence_id": "k", "payload": "body", "tags": "t", "sent": False}
 _JOURNAL = {"url": "postgresql://db/shop", "layout": "custom", "table": "o", "columns": _COLUMNS}
 _CONFIG = Config.model_validate(
     {"app": "shop", "kafka": {"bootstrap_servers": "kafka:9092"}, "journals": {"o": _JOURNAL}}
 )
-_CANONICAL = CanonicalContent(_CONFIG, "o")
+_RULES = ContentRules.of_poller(_CONFIG, "o")
 _NOW_MS, _MINUTE_MS = 1_700_000_000_000, 60_000
 _DAY_MS = 1_440 * _MINUTE_MS
 _FIRST_PARTITION = {("t", 0): None}
@@ -36,7 +34,7 @@ UNKNOWN, SUPERSEDED = RowVerdict.UNKNOWN, RowVerdict.SUPERSEDED
 def _content(event, headers=()):
     """An event is `key=value`. Without a value it is a tombstone."""
     key, _, value = event.partition("=")
-    return ContentDigests.of(_CANONICAL, key.encode(), value.encode() or None, headers)
+    return _RULES.reduce(0, key.encode(), value.encode() or None, headers)
 
 
 def _verdicts(rows, records, *, truncated=None, compacted=False, times=None, has_ids=True):
@@ -45,7 +43,7 @@ def _verdicts(rows, records, *, truncated=None, compacted=False, times=None, has
     Args:
         times: of the rows, by their index.
     """
-    with PollerIndex() as index:
+    with PollerIndex(_RULES) as index:
         for offset, event in enumerate(records.split()):
             index.add_record(("t", int(event[0] == "b"), offset), _NOW_MS, _content(event))
         for number, event in enumerate(rows.split()):
@@ -98,7 +96,7 @@ def test_the_spelling_of_json_does_not_count():
 )
 def test_only_the_headers_of_the_poller_count(theirs, is_equal):
     record, ours = _content("a=1", theirs), _content("a=1", [("ce_id", "a/1"), ("tenant", "x")])
-    assert (ours.digest_in(record.form) == record.digest_in(record.form)) == is_equal
+    assert (_RULES.in_form(ours, record.form) == record) == is_equal
 
 
 def test_rows_before_the_first_record_of_a_truncated_partition_are_unknown():

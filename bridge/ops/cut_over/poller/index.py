@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 from bridge.core.compare.order import CLOSE_MS, OrderFacts
 from bridge.envelope.cut_over import ConnectorEvent, event_id_digest
 from bridge.kafka.client.offsets import PartitionId
-from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.verdict import (
     KeyHistory,
     PolledRow,
@@ -17,6 +16,7 @@ from bridge.ops.cut_over.poller.verdict import (
     Stray,
     TruncatedPartition,
 )
+from bridge.reconcile.content import ComparedRecord, ContentRules, digest
 from bridge.reconcile.temp_database import TempDatabase
 
 __all__ = ["PollerIndex", "TopicCounts"]
@@ -120,17 +120,20 @@ class TopicCounts(NamedTuple):
 class PollerIndex(TempDatabase):
     """Add the records, then the rows in the order of publishing, then call `summarize`."""
 
-    def __init__(self) -> None:
+    def __init__(self, comparison: ContentRules) -> None:
         super().__init__(_TABLES)
+        self.comparison = comparison
 
-    def add_record(self, at: tuple[str, int, int], sent_ms: int, content: ContentDigests) -> None:
+    def add_record(self, at: tuple[str, int, int], sent_ms: int, content: ComparedRecord) -> None:
         """Store a record by its topic, partition and offset."""
         form = content.form
-        record = (*at, sent_ms, content.key, content.digest_in(form))
+        record = (*at, sent_ms, content.key and digest(content.key), self._digest(content, form))
         self._rows("INSERT INTO records VALUES (?, ?, ?, ?, ?, ?, false)", record)
-        self._rows("INSERT OR IGNORE INTO forms VALUES (?, ?, ?)", (at[0], content.value, form))
+        self._rows(
+            "INSERT OR IGNORE INTO forms VALUES (?, ?, ?)", (at[0], digest(content.value), form)
+        )
 
-    def add_row(self, row: PolledRow, content: ContentDigests | None) -> None:
+    def add_row(self, row: PolledRow, content: ComparedRecord | None) -> None:
         """Store a row, and give it a record. `content` is None if the relay would publish none."""
         match = self._take_record(row, content) if content else (None, None, None)
         *own_fields, order = row
@@ -208,22 +211,26 @@ class PollerIndex(TempDatabase):
             event_id = None if row_id is None else event_id_digest(row_id.encode())
             yield ConnectorEvent(topic, pid, number, event_id)
 
-    def _take_record(self, row: PolledRow, content: ContentDigests) -> tuple[int | None, ...]:
+    def _take_record(self, row: PolledRow, content: ComparedRecord) -> tuple[int | None, ...]:
         """Return the digest of the equal records, the one that the row gets, and its time."""
-        forms = self._rows(_FORMS, (row.topic, content.value))
-        digests = [content.digest_in(form) for (form,) in forms]
+        forms = self._rows(_FORMS, (row.topic, digest(content.value)))
+        digests = [self._digest(content, form) for (form,) in forms]
         # A record that was sent before the row was written is the last choice.
         not_before = (row.time_ms - CLOSE_MS, _ANY_TIME) if row.time_ms else (_ANY_TIME,)
         for time_ms in not_before:
-            for digest in digests:
-                for record, sent_ms in self._rows(_FREE_RECORD, (row.topic, digest, time_ms)):
+            for equal in digests:
+                for record, sent_ms in self._rows(_FREE_RECORD, (row.topic, equal, time_ms)):
                     self._rows("UPDATE records SET is_taken = true WHERE rowid = ?", (record,))
-                    return digest, record, sent_ms
-        for digest in digests:
-            [(sent_ms,)] = self._rows(_LAST_TAKEN, (row.topic, digest))
+                    return equal, record, sent_ms
+        for equal in digests:
+            [(sent_ms,)] = self._rows(_LAST_TAKEN, (row.topic, equal))
             if sent_ms is not None:
-                return digest, None, sent_ms
+                return equal, None, sent_ms
         return None, None, None
+
+    def _digest(self, record: ComparedRecord, form: str) -> int:
+        _, *parts = self.comparison.in_form(record, form)
+        return digest(repr((form, parts)).encode())
 
     def _truncated(
         self, truncated: Mapping[PartitionId, int | None]

@@ -10,12 +10,10 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import CutOver, encode_events
 from bridge.envelope.parked_codec import ParkedLedger
-from bridge.kafka.canonical_content import CanonicalContent
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges, headers_of
 from bridge.logs import get_logger
 from bridge.ops.cut_over.plan import Choices, refusal, topic_ends
-from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.index import PollerIndex, TopicCounts
 from bridge.ops.cut_over.poller.report import PollerReport
 from bridge.ops.cut_over.poller.rows import ids_in_table, polled_rows
@@ -29,6 +27,7 @@ from bridge.ops.cut_over.poller.verdict import (
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
+from bridge.reconcile.content import ContentRules
 from bridge.reconcile.retention import CLOCK_SKEW_MS
 from bridge.reconcile.topics import TopicRecord, read_messages, record_of
 from bridge.relay.backfill_order import doubtful_backfill_keys
@@ -92,6 +91,7 @@ class PollerPlan:
     ) -> None:
         self._context = context
         self._start = start
+        self._comparison = ContentRules.of_poller(context.config, context.name)
         self._choices = choices
         self._earlier = CutOver.from_notes(ledger.notes)
         self._topics, spans = tag_topics(context, named)
@@ -104,7 +104,7 @@ class PollerPlan:
         self._require_all_rows()
 
         _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
-        with PollerIndex() as index, ExitStack() as on_failure:
+        with PollerIndex(self._comparison) as index, ExitStack() as on_failure:
             self._own = TopicIndex(self._add_records(index, self._spans))
             on_failure.callback(self.close)
             # The records of these rows may be gone by now.
@@ -153,7 +153,7 @@ class PollerPlan:
 
     def poller_record(self, spans: OffsetRanges) -> tuple[str, int, int] | None:
         """Return a record in these ranges that equals a row, as other services' records do not."""
-        with PollerIndex() as index:
+        with PollerIndex(self._comparison) as index:
             for _ in self._add_records(index, spans):
                 pass  # the relay's own records
             if not index.has_records():
@@ -180,14 +180,15 @@ class PollerPlan:
     def _add_records(self, index: PollerIndex, spans: OffsetRanges) -> Iterator[TopicRecord]:
         """Store other producers' records, and yield the relay's."""
         context = self._context
-        canonical, source = CanonicalContent(context.config, context.name), context.source
+        source = context.source
         for at, message in read_messages(context.brokers.settings, spans):
             record = record_of(message, at, source)
             if record.sequence_nr is not None:
                 yield record
                 continue
-            content = ContentDigests.of(
-                canonical, message.key(), message.value(), headers_of(message)
+            _, partition, _ = at
+            content = index.comparison.reduce(
+                partition, message.key(), message.value(), headers_of(message)
             )
             _, sent_ms = message.timestamp()
             index.add_record(at, sent_ms, content)

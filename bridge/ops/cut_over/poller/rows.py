@@ -9,11 +9,9 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.records import TopicFacts
 from bridge.journals.registry import open_outbox_table
-from bridge.kafka.canonical_content import CanonicalContent
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.cut_over.comparison import RelayRecords, digest
-from bridge.ops.cut_over.poller.content import ContentDigests
 from bridge.ops.cut_over.poller.verdict import PolledRow
+from bridge.reconcile.content import ComparedRecord, ContentRules, RelayRecords, digest
 from bridge.reconcile.journal_rows import id_column, rows_from
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.row_order import RowOrder
@@ -32,27 +30,25 @@ def named_topics(context: JournalContext, start: Cursor) -> set[str] | None:
 
 def polled_rows(
     context: JournalContext, start: Cursor, topics: Mapping[str, TopicFacts]
-) -> Iterator[tuple[PolledRow, ContentDigests | None]]:
+) -> Iterator[tuple[PolledRow, ComparedRecord | None]]:
     """Yield each row once for each of its topics. Only those in `topics` have a content.
 
     Raises:
         BridgeError: the database or the schema registry cannot be read.
     """
     config, journal = context.config, context.name
-    canonical, tombstones = CanonicalContent(config, journal), Tombstones(context)
+    tombstones = Tombstones(context)
     row_order, id_name = RowOrder(context), id_column(context)
     placement = Placement(context, {name: facts.partitions for name, facts in topics.items()})
     with ExitStack() as clients:
         if schema_ids := schema_ids_of(config, journal, read_only=True):
             clients.enter_context(closing(schema_ids))
-        relay = RelayRecords(config, journal, topics, schema_ids)
+        relay = RelayRecords(context, ContentRules.of_poller(config, journal), topics, schema_ids)
 
-        def content_of(row: JournalRow, topic: str) -> ContentDigests | None:
+        def content_of(row: JournalRow, topic: str) -> ComparedRecord | None:
             # The relay parks a row whose key is NULL, but the poller has sent it without a key.
             record = relay.record(JournalRow._make(row), topic)
-            if isinstance(record, str):
-                return None
-            return ContentDigests.of(canonical, record.key, record.value, record.headers)
+            return None if isinstance(record, str) else record
 
         position = 0
         for row, is_backfill in rows_from(context, start):

@@ -24,7 +24,7 @@ from bridge.envelope.formats.debezium_columns import (
 from bridge.envelope.formats.debezium_converters import Converter
 from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 from bridge.errors import BridgeError
-from bridge.ops.cut_over.comparison import ComparedRecord, Part
+from bridge.reconcile.content import ComparedRecord, Part
 from bridge.reconcile.journal_rows import id_column
 
 __all__ = ["Remedy", "Sample", "find_remedy"]

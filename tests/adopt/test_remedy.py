@@ -2,12 +2,13 @@
 
 import pytest
 
+from bridge.admin.context import JournalContext
+from bridge.adopt.remedy import Sample, find_remedy
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import TopicFacts
-from bridge.ops.cut_over.comparison import ComparedRecord, Part, RelayRecords
-from bridge.ops.cut_over.remedy import Sample, find_remedy
 from bridge.ops.cut_over.report import RecordDifference
+from bridge.reconcile.content import ComparedRecord, ContentRules, Part, RelayRecords
 from tests.hostile.relays import write_config
 
 _TOPIC = "shop.order"
@@ -32,8 +33,9 @@ def remedy(tmp_path):
         theirs = ComparedRecord(0, key, value, sorted(dict([_ID, *headers]).items()))
 
         def encode(config):
-            relay = RelayRecords(config, "orders", _TOPICS, None)
-            return [relay.content(row, _TOPIC, theirs.digests())]
+            comparison = ContentRules.of_connector(config, "orders")
+            relay = RelayRecords(JournalContext(config, "orders"), comparison, _TOPICS, None)
+            return [relay.record(row, _TOPIC, theirs.form)]
 
         return find_remedy(
             load_config(file, {}), "orders", [Sample(row, _TOPIC, 0, theirs)], encode
