@@ -20,7 +20,7 @@ from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
 
 if TYPE_CHECKING:
-    from bridge.ops.reanchor.report import IfUnknown
+    from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["cursors"]
 

@@ -22,7 +22,7 @@ from bridge.errors import OperatorError
 if TYPE_CHECKING:
     from bridge.ops.cut_over.poller.report import PollerReport
     from bridge.ops.cut_over.report import CutOverReport
-    from bridge.ops.reanchor.report import IfUnknown
+    from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["cut_over"]
 

@@ -12,7 +12,7 @@ from bridge.cli.signals import DeferredInterrupt
 from bridge.cli.state import CliState, pass_state
 
 if TYPE_CHECKING:
-    from bridge.ops.reanchor.report import IfUnknown
+    from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["replay"]
 

@@ -11,7 +11,7 @@ from bridge.journals.shared.trigger.repeated_rows import UUID
 from bridge.layouts.zones import offset_ms
 from bridge.reconcile.topics import TopicRecord
 
-__all__ = ["event_id_facts", "numbered_facts", "record_facts", "with_content"]
+__all__ = ["event_id_facts", "event_id_fields", "numbered_facts", "record_facts", "with_content"]
 
 _UUID = re.compile(UUID)
 
@@ -23,10 +23,15 @@ def numbered_facts(row: JournalRow) -> RowFacts:
 
 def event_id_facts(event_id: str | None) -> RowFacts:
     """Return the facts of a row that has this event id, without content."""
+    digest, is_uuid = event_id_fields(event_id)
+    return RowFacts(IdKind.UUID if is_uuid else IdKind.COUNTER, digest)
+
+
+def event_id_fields(event_id: str | None) -> tuple[int | None, int]:
+    """Return an event id's digest, and 1 if it is a UUID."""
     if not event_id:
-        return RowFacts(IdKind.COUNTER, None)
-    kind = IdKind.UUID if _UUID.match(event_id) else IdKind.COUNTER
-    return RowFacts(kind, event_id_digest(event_id.encode(errors="replace")))
+        return None, 0
+    return event_id_digest(event_id.encode(errors="replace")), 1 if _UUID.match(event_id) else 0
 
 
 def with_content(

@@ -1,6 +1,7 @@
 """Find a journal's topics, and read their committed records up to fixed offsets."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, Message
@@ -50,7 +51,7 @@ class TopicRecord(NamedTuple):
         event_id: the digest of the header ``id``, if a Debezium connector or another source wrote
             the record; of a relay's record, that of the header that was requested.
         is_foreign: its headers show that the journal's relay did not write it.
-        integer_id: the value of the requested header, if that is an integer.
+        integer_id: the value of the header with the row's rising id, if that was requested.
     """
 
     topic: str
@@ -67,6 +68,10 @@ class TopicRecord(NamedTuple):
     integer_id: int | None = None
 
 
+_new_record: Callable[[tuple[object, ...]], TopicRecord] = partial(tuple.__new__, TopicRecord)
+"""Creates a record from all its fields, twice as fast as a named tuple's own constructor."""
+
+
 def read_records(
     settings: KafkaSettings,
     spans: OffsetRanges,
@@ -75,6 +80,7 @@ def read_records(
     *,
     parts: bool = False,
     id_header: str | None = None,
+    rising_header: str | None = None,
     source: bytes | None = None,
 ) -> Iterator[TopicRecord]:
     """Yield the records of `read_messages`, and raise as it does.
@@ -82,11 +88,11 @@ def read_records(
     Args:
         wants: filters by topic, partition and key; None accepts all.
         parts: whether to fill that field of the records.
-        id_header, source: see `record_of`.
+        id_header, rising_header, source: see `record_of`.
     """
     for at, message in read_messages(settings, spans, progress):
         if wants is None or wants(at[0], at[1], message.key()):
-            yield record_of(message, at, source, id_header, parts=parts)
+            yield record_of(message, at, source, id_header, rising_header, parts=parts)
 
 
 def read_messages(
@@ -134,6 +140,7 @@ def record_of(
     at: tuple[str, int, int],
     source: bytes | None = None,
     id_header: str | None = None,
+    rising_header: str | None = None,
     *,
     parts: bool = False,
 ) -> TopicRecord:
@@ -141,7 +148,7 @@ def record_of(
 
     Args:
         source: the journal's ``ce_source``, if other services may write to its topics.
-        id_header: the header with the event id of a relay's records.
+        id_header, rising_header: those of a relay's records with the event id, and `columns.id`.
     """
     key, headers = message.key(), own_headers(dict(headers_of(message)))
     if is_connector_record(headers):
@@ -153,11 +160,11 @@ def record_of(
     late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
     other_key = None if key == pid else key
-    if id_header is None:
-        return TopicRecord(*at, pid, number, late, problem, content, other_key)
-    id_text = headers.get(id_header) or b""
-    ids = event_id_digest(id_text), False, integer_of(id_text)
-    return TopicRecord(*at, pid, number, late, problem, content, other_key, *ids)
+    event_id = event_id_digest(headers.get(id_header) or b"") if id_header else None
+    rising_id = integer_of(headers.get(rising_header) or b"") if rising_header else None
+    return _new_record(
+        (*at, pid, number, late, problem, content, other_key, event_id, False, rising_id)
+    )
 
 
 def integer_of(text: str | bytes) -> int | None:

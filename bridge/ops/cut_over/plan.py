@@ -28,7 +28,6 @@ from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match, Parti
 from bridge.ops.cut_over.proof import Proof
 from bridge.ops.cut_over.report import CutOverReport, EventKind
 from bridge.ops.reanchor.filter import MissingRecordFilter
-from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
 from bridge.ops.reanchor.topic_state import tag_topics
 from bridge.reconcile.content import ContentRules, Part, digest
@@ -37,6 +36,7 @@ from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
 from bridge.reconcile.retention import CLOCK_SKEW_MS
 from bridge.reconcile.tombstones import Tombstones
 from bridge.reconcile.topics import read_messages
+from bridge.reconcile.verdict import IfUnknown
 from bridge.relay.backfill_order import doubtful_backfill_keys
 
 __all__ = ["Choices", "CutOverPlan", "refusal", "topic_ends"]

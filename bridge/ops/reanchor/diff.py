@@ -28,7 +28,7 @@ from bridge.logs import get_logger
 from bridge.ops.reanchor.compaction import SupersededEvents
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.reinstallation import TriggerHistory, trigger_history
-from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
+from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
 from bridge.ops.reanchor.topic_state import TopicState, needs_cut_over, read_topic_state
 from bridge.ops.reanchor.unknown_age import RowsOfUnknownAge
@@ -37,6 +37,7 @@ from bridge.reconcile.journal_rows import id_column, rows_from
 from bridge.reconcile.row_order import RowOrder
 from bridge.reconcile.sources import open_source
 from bridge.reconcile.topics import read_records
+from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["TopicDiff", "compare_with_topics"]
 
@@ -106,7 +107,9 @@ def _index_records(context: JournalContext, topics: TopicState, skips_unknown: b
     _log.info("reading_topics", records=sum(end - at for at, end in topics.spans.values()))
     source = context.source if topics.cut_over else None
     settings, id_header = context.brokers.settings, RowOrder(context).id_header
-    records = read_records(settings, topics.spans, parts=True, id_header=id_header, source=source)
+    records = read_records(
+        settings, topics.spans, parts=True, rising_header=id_header, source=source
+    )
     return TopicIndex(records, unknown_is_same=skips_unknown)
 
 

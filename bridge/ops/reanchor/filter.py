@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from bridge.core.compare.answer import Answer
 from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.batching import Encoded, EncodedRow, single_rows
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
@@ -148,9 +148,9 @@ class MissingRecordFilter:
         return self._ledger.is_parked(row.persistence_id, row.sequence_nr)
 
     def filter_rows(
-        self, rows: Sequence[EncodedRow[OutboundRecord]]
+        self, rows: Sequence[Encoded[OutboundRecord]]
     ) -> list[EncodedRow[OutboundRecord]]:
-        return [kept for row in rows if (kept := self._filtered(row)) is not None]
+        return [kept for row in single_rows(rows) if (kept := self._filtered(row)) is not None]
 
     def _filtered(self, row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord] | None:
         if row.source is None:

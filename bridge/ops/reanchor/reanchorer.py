@@ -25,8 +25,9 @@ from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.reanchor.diff import TopicDiff, compare_with_topics
 from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log_loss
-from bridge.ops.reanchor.report import Difference, DiffReport, IfUnknown
+from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.ops.verify.run import verify
+from bridge.reconcile.verdict import IfUnknown
 from bridge.relay.clean_up_proof import revoke_proofs
 
 __all__ = ["Reanchorer"]

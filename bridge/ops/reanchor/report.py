@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from enum import Enum
-from typing import Literal, TextIO
+from typing import TextIO
 
 from bridge.admin.text import columns
 from bridge.core.model.parking import MAX_RUNS, Runs
@@ -12,10 +12,7 @@ from bridge.core.model.rows import JournalRow, persistence_id_text
 from bridge.errors import OperatorError
 from bridge.ops.reanchor.topic_index import LostRecord
 
-__all__ = ["DiffReport", "Difference", "IfUnknown"]
-
-IfUnknown = Literal["skip", "publish"]
-"""The operator's decision for events that have no record, but may have been published."""
+__all__ = ["DiffReport", "Difference"]
 
 EXAMPLES = 10
 """Events of each kind that are printed."""

@@ -24,7 +24,6 @@ from bridge.kafka.acl.required import replay_transactional_id
 from bridge.kafka.factory import topic_names
 from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.replay.deleted_events import PublishedEvents
 from bridge.ops.replay.reinstalled_rows import misplaced_rows
 from bridge.ops.replay.report import ReplayCounts
@@ -32,6 +31,7 @@ from bridge.ops.replay.selection import EventFilter, RowSelection
 from bridge.ops.replay.spool import RowSpool
 from bridge.ops.replay.table_rows import TableRows
 from bridge.reconcile.topics import read_records
+from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import WholeJournal, shown_key
 from bridge.relay.shard_factory import BATCH_BYTES
 

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.batching import Encoded, EncodedRow
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.headers import Header
 from bridge.envelope.parked_codec import ParkedLedger
@@ -159,7 +159,7 @@ class RowFilter(Protocol):
     """Filters out already published records while a restored journal is re-anchored."""
 
     def filter_rows(
-        self, rows: Sequence[EncodedRow[OutboundRecord]]
+        self, rows: Sequence[Encoded[OutboundRecord]]
     ) -> list[EncodedRow[OutboundRecord]]:
         """Return the rows to publish, each with only the records that its topics lack."""
 

@@ -280,7 +280,7 @@ class ShardReader:
         rows, topics, batch_bytes = self._output.encode(found, read_at_ms)
         kept = len(found)
         if self._row_filter is not None:
-            rows = self._row_filter.filter_rows(single_rows(rows))
+            rows = self._row_filter.filter_rows(rows)
             kept = len(rows)
         if isinstance(page, LivePage) and page.originals is not None:
             rows = with_originals(rows, effect.parked, page.originals)

@@ -1,0 +1,146 @@
+"""Pass only the records that a journal's topics lack, while a command publishes the journal.
+
+Writers may go on after the command's comparison, so each page is compared with the index again.
+"""
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+
+from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
+from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, single_rows
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import OutboundRecord, mark_late
+from bridge.envelope.topic_names import TopicNames
+from bridge.reconcile.index import IS_PRESENT, NO_TOPIC, Index, Origin, RowEntry
+from bridge.reconcile.matchers.number import match_by_number
+
+__all__ = ["UnpublishedFilter", "fingerprint", "was_discarded"]
+
+EntryMaker = Callable[[JournalRow, int, str], RowEntry]
+"""Describes a row, given its rank and one of its topics."""
+
+_SETTLED = f"""
+CREATE TABLE settled (fingerprint INTEGER PRIMARY KEY);
+INSERT INTO settled SELECT fingerprint FROM rows WHERE fingerprint IS NOT NULL
+GROUP BY fingerprint HAVING min({IS_PRESENT});
+INSERT INTO records (topic, pid, sequence_nr, origin)
+SELECT topic, pid, sequence_nr, {Origin.CONFIRMED:d} FROM rows
+WHERE {IS_PRESENT} AND fingerprint NOT IN settled
+"""
+_UNSETTLED = "SELECT key FROM json_each(?) WHERE value NOT IN settled"
+_IS_OVERTAKEN = f"""
+topic = ? AND pid = ? AND sequence_nr >= ? AND origin IN ({Origin.TOPIC:d}, {Origin.SKIPPED:d})
+"""
+
+
+def fingerprint(row: JournalRow) -> int:
+    """Return a hash that identifies a row when this process reads the journal again.
+
+    It leaves out the payload, which may be redacted meanwhile, and the time, which may be that of
+    the read. A number enters as a string, because -1 and -2 have the same hash.
+    """
+    return hash((row.persistence_id, str(row.sequence_nr), row.tags, row.metadata))
+
+
+def was_discarded(ledger: ParkedLedger, row: JournalRow) -> bool:
+    """Return whether an event was discarded. A row newer than the request reuses its number."""
+    request = ledger.discarded.get((row.persistence_id, row.sequence_nr))
+    return request is not None and row.timestamp_ms <= request.requested_at_ms
+
+
+def _by_number_alone(row: JournalRow, rank: int, topic: str) -> RowEntry:
+    pid = persistence_id_bytes(row.persistence_id)
+    return RowEntry(topic, pid, row.sequence_nr, rank=rank, by_id_alone=True)
+
+
+class UnpublishedFilter:
+    """A :class:`bridge.relay.shard.ports.RowFilter`. Its first call replaces the index's rows.
+
+    An event is left out if it has a record, was discarded, or is noted as `SKIPPED` or `CONFIRMED`.
+
+    Args:
+        entry_of, match: those of the command's comparison. By default a record with a row's
+            sequence number is its event.
+    """
+
+    def __init__(
+        self,
+        index: Index,
+        names: TopicNames,
+        ledger: ParkedLedger,
+        entry_of: EntryMaker = _by_number_alone,
+        match: Callable[[Index], None] = match_by_number,
+    ) -> None:
+        self._index = index
+        self._names = names
+        self._ledger = ledger
+        self._entry_of = entry_of
+        self._match = match
+        self._has_begun = False
+
+    def filter_rows(
+        self, rows: Sequence[Encoded[OutboundRecord]]
+    ) -> list[EncodedRow[OutboundRecord]]:
+        if not self._has_begun:
+            self._has_begun = True
+            for statement in _SETTLED.split(";"):
+                self._index.execute(statement)
+        unsettled = single_rows(part for part in rows if not self._is_settled(part))
+        sources = self._unsettled([_source(row) for row in unsettled])
+        # A row without records is passed on only to be parked.
+        due = {
+            at: row for at, row in sources.items() if unsettled[at].records or unsettled[at].problem
+        }
+        lacking = self._lacking(due)
+        return [self._only(unsettled[rank], entries) for rank, entries in lacking.items()]
+
+    def _is_settled(self, part: Encoded[OutboundRecord]) -> bool:
+        """Return whether a whole block can be dropped, which spares building its records."""
+        return isinstance(part, EncodedBlock) and not self._unsettled(part.rows)
+
+    def _unsettled(self, rows: Sequence[JournalRow]) -> dict[int, JournalRow]:
+        """Return by their index the rows that the command has not found in all their topics."""
+        fingerprints = json.dumps(list(map(fingerprint, rows)))
+        return {at: rows[at] for (at,) in self._index.select(_UNSETTLED, fingerprints)}
+
+    def _lacking(self, rows: dict[int, JournalRow]) -> dict[int, list[RowEntry]]:
+        """Compare rows with the index, and return by rank the entries that need a record."""
+        index = self._index
+        index.execute("DELETE FROM rows")
+        index.add_rows(
+            self._entry_of(row, rank, topic)
+            for rank, row in rows.items()
+            if not was_discarded(self._ledger, row)
+            for topic in self._topics_of(row)
+        )
+        self._match(index)
+        lacking = defaultdict[int, list[RowEntry]](list)
+        for entry in index.rows(f"NOT {IS_PRESENT} ORDER BY rowid"):
+            if not index.is_known(entry.event, Origin.SKIPPED, Origin.CONFIRMED):
+                lacking[entry.rank].append(entry)
+        return lacking
+
+    def _topics_of(self, row: JournalRow) -> Iterable[str]:
+        if isinstance(row, UnreadableRow) and not row.tags_known:  # any topic may lack it
+            return (NO_TOPIC,)
+        return self._names.of_tags(row.tags) or (NO_TOPIC,)
+
+    def _only(
+        self, row: EncodedRow[OutboundRecord], lacking: list[RowEntry]
+    ) -> EncodedRow[OutboundRecord]:
+        """Keep the records of these topics; they are late if one has this or a higher number."""
+        topics = {entry.topic for entry in lacking}
+        kept = [at for at, record in enumerate(row.records) if record.topic in topics]
+        row = row._replace(
+            records=tuple(row.records[at] for at in kept),
+            partitions=tuple(row.partitions[at] for at in kept),
+        )
+        is_late = any(self._index.has("records", _IS_OVERTAKEN, *entry.event) for entry in lacking)
+        return mark_late(row) if is_late else row
+
+
+def _source(row: EncodedRow[OutboundRecord]) -> JournalRow:
+    if row.source is None:
+        raise ValueError("a row of the journal has a source")
+    return row.source
