@@ -99,6 +99,7 @@ class RecordEntry(NamedTuple):
         era: in a topic that has grown, the partition count at its time. It sorts before `offset`.
         is_misplaced: its key belongs in another partition.
         problem: why another producer's record has no sequence number.
+        form, headers, content: of another producer's record; see `foreign_entry`.
     """
 
     topic: str
@@ -115,6 +116,9 @@ class RecordEntry(NamedTuple):
     era: int = 0
     is_misplaced: int = 0
     problem: str | None = None
+    form: str | None = None
+    headers: int | None = None
+    content: int | None = None
     origin: int = int(Origin.TOPIC)
     state: int = int(RecordState.FREE)
     rowid: int | None = None
@@ -146,6 +150,11 @@ class RowEntry(NamedTuple):
         is_proven: the clean-up may take it for published, although no record equals it.
         fingerprint: identifies it when the journal is read again.
         id_text, receipt, tags: its event id, its key for the clean-up, and its tags as JSON.
+        key, partition: where the relay would put it; no partition if the topic does not exist.
+        position: rises in a poller's order.
+        is_resumed: a relay has published it, whatever a former producer has done.
+        content, differences: that of the former producer's equal records, and the `Part`s in which
+            the record with its id differs.
         record: the `RecordEntry.rowid` that `pairing` is about.
     """
 
@@ -178,6 +187,12 @@ class RowEntry(NamedTuple):
     id_text: str | None = None
     receipt: str | None = None
     tags: str | None = None
+    key: bytes | None = None
+    partition: int | None = None
+    position: int = 0
+    is_resumed: int = 0
+    content: int | None = None
+    differences: int | None = None
     pairing: int = int(Pairing.NONE)
     record: int | None = None
     rowid: int | None = None

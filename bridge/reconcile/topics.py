@@ -12,6 +12,7 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
 from bridge.envelope.headers import FORMAT_HEADER
+from bridge.envelope.records import TopicFacts
 from bridge.envelope.user_headers import own_headers
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify.digests import RecordContent, record_content
@@ -29,6 +30,7 @@ __all__ = [
     "read_messages",
     "read_records",
     "record_of",
+    "tag_topics",
 ]
 
 
@@ -213,6 +215,15 @@ def journal_topics(context: JournalContext, named: Collection[str] | None = None
         return found
     used = {topic.name for cursor in cursors for topic in cursor.topics}.union(named or ())
     return [name for name in found if name in used]
+
+
+def tag_topics(
+    context: JournalContext, named: Collection[str] | None = None
+) -> tuple[Mapping[str, TopicFacts], OffsetRanges]:
+    """Return the topics that may hold a journal's events, and their partitions' offset ranges."""
+    found = context.topics.facts(journal_topics(context, named))
+    partitions = {name: facts.partitions for name, facts in found.items()}
+    return found, context.offset_ranges(partitions)
 
 
 def are_topics_known(config: Config, cursors: Sequence[Cursor]) -> bool:

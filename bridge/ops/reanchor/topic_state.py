@@ -14,9 +14,9 @@ from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.journal_rows import rows_from
 from bridge.reconcile.placement import Placement, grown_topics
 from bridge.reconcile.retention import Retention
-from bridge.reconcile.topics import are_topics_known, journal_topics
+from bridge.reconcile.topics import are_topics_known, tag_topics
 
-__all__ = ["TopicState", "needs_cut_over", "read_topic_state", "tag_topics"]
+__all__ = ["TopicState", "needs_cut_over", "read_topic_state"]
 
 _PUBLISHED_UNTIL = "published-until"
 """The note with the time of the relays' last commit, which re-anchoring removes from cursors."""
@@ -62,15 +62,6 @@ def read_topic_state(
     placement = Placement(context, counts, grown_topics(facts, cursors))
     retention = Retention(context.brokers.settings, spans, placement, cut_over, until_ms)
     return TopicState(named, facts, spans, ledger, cut_over, notes, placement, retention)
-
-
-def tag_topics(
-    context: JournalContext, named: Collection[str] | None = None
-) -> tuple[Mapping[str, TopicFacts], OffsetRanges]:
-    """Return the topics that may hold a journal's events, and their partitions' offset ranges."""
-    found = context.topics.facts(journal_topics(context, named))
-    partitions = {name: facts.partitions for name, facts in found.items()}
-    return found, context.offset_ranges(partitions)
 
 
 def needs_cut_over(context: JournalContext, why: str) -> OperatorError:
