@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from bridge.projections import Projection
     from bridge.projections.repairs import Repairs
     from bridge.projections.stores.control import PartitionFailure
+    from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["note_option", "projection", "repair", "target_argument"]
 
@@ -65,6 +66,11 @@ def status(state: CliState, target: str, *, as_json: bool) -> None:
     help="Apply the published events from the journal, in this process, instead of the topics.",
 )
 @click.option(
+    "--if-unknown",
+    type=click.Choice(["skip", "publish"]),
+    help="With --from-journal, decide about rows whose order or identity is unknown.",
+)
+@click.option(
     "--keep-rows", is_flag=True, help="Take the rows that on_reset leaves for the right ones."
 )
 @pass_state
@@ -75,6 +81,7 @@ def reset(
     yes: bool,
     wait: bool,
     from_journal: bool,
+    if_unknown: "IfUnknown | None",
     keep_rows: bool,
 ) -> None:
     """Rebuild a read model from the start.
@@ -88,6 +95,8 @@ def reset(
     from bridge.ops.projection.topics import SubscribedTopics
     from bridge.projections.repairs import Restart
 
+    if if_unknown and not from_journal:
+        raise click.UsageError("--if-unknown needs --from-journal")
     config = state.config
 
     async def from_topics(projections: Sequence["Projection"]) -> None:
@@ -110,14 +119,21 @@ def reset(
         click.echo("caught up")
 
     if from_journal:
-        _rebuild(targets, config, yes=yes, keep_rows=keep_rows)
+        _rebuild(targets, config, if_unknown, yes=yes, keep_rows=keep_rows)
     else:
         _with_stores(targets, from_topics)
     for target in targets if wait else ():
         _with_store(target, catch_up)
 
 
-def _rebuild(targets: Sequence[str], config: "Config", *, yes: bool, keep_rows: bool) -> None:
+def _rebuild(
+    targets: Sequence[str],
+    config: "Config",
+    if_unknown: "IfUnknown | None",
+    *,
+    yes: bool,
+    keep_rows: bool,
+) -> None:
     from bridge.ops.projection.rebuild import Rebuild, read_journals
     from bridge.ops.projection.resets import reset_together
     from bridge.ops.projection.topics import SubscribedTopics
@@ -130,11 +146,13 @@ def _rebuild(targets: Sequence[str], config: "Config", *, yes: bool, keep_rows: 
         rebuilds = []
         for loaded in checked:
             cut = SubscribedTopics(loaded, config)
-            spools = stack.enter_context(read_journals(loaded, config, cut, line.step))
+            spools = stack.enter_context(read_journals(loaded, config, cut, if_unknown, line.step))
             rebuilds.append(Rebuild(loaded, config, cut, spools))
             line.clear()
             events = sum(spool.count for spool in spools.values())
             click.echo(f"projection {loaded.name}: {events} events are applied from the journal")
+            if skipped := sum(spool.counts.unknown for spool in spools.values()):
+                click.echo(f"  left out: {skipped} rows whose order or identity is unknown")
 
         async def apply(projections: Sequence["Projection"]) -> int:
             restarts = [rebuild.restart for rebuild in rebuilds]

@@ -67,7 +67,7 @@ def replay(
     from bridge.admin.context import JournalContext
     from bridge.kafka.acl.errors import AclError
     from bridge.ops.replay.command import Replay
-    from bridge.ops.replay.selection import EventFilter
+    from bridge.reconcile.selection import EventFilter
     from bridge.relay.process.memory_tuning import tune_gc, tune_relay
 
     selection = EventFilter(**only)

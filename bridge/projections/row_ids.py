@@ -14,7 +14,15 @@ from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionOw
 from bridge.envelope.inbound import Event
 from bridge.envelope.subscription import JournalTraits
 
-__all__ = ["OUTBOX_MARKS", "earlier_mark", "has_reached", "lacks_ids", "row_entries", "row_key"]
+__all__ = [
+    "OUTBOX_MARKS",
+    "earlier_mark",
+    "has_reached",
+    "lacks_ids",
+    "mark_of",
+    "row_entries",
+    "row_key",
+]
 
 _PREFIX: Final = b"\xff"
 
@@ -42,14 +50,20 @@ def row_entries(events: Sequence[Event], journal: JournalTraits) -> list[Incomin
         return []
     entries, marks = [], {}
     for event in events:
-        if row_id := event.metadata.get(journal.id_header):
+        row_id = event.metadata.get(journal.id_header)
+        if row_id:
             key = EntityKey(event.source, row_key(event.persistence_id.encode(), row_id))
             entries.append(IncomingEvent(key, event.sequence_nr, True, event.offset))
-        marks[event.source, _WITH_IDS if row_id else _WITHOUT_IDS] = event
+        marks[event.source, mark_of(row_id)] = event
     # Each partition has a mark of its own, so that no batch waits for another's lock on it.
     for mark, last in marks.items():
         entries.append(IncomingEvent(EntityKey(*mark), last.partition, True, last.offset))
     return entries
+
+
+def mark_of(row_id: str | None) -> bytes:
+    """Return the one of the `OUTBOX_MARKS` that an event with this id leaves."""
+    return _WITH_IDS if row_id else _WITHOUT_IDS
 
 
 def earlier_mark(claim: PartitionOwnership, journal: JournalTraits) -> IncomingEvent | None:

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
-from itertools import groupby, islice
+from itertools import chain, islice
 from typing import TypeVar
 
 from bridge.admin.context import JournalContext
@@ -28,18 +28,20 @@ from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
 from bridge.logs import get_logger
 from bridge.ops.projection.journal_cut import JournalCut
-from bridge.ops.projection.spool import EventSpool
+from bridge.ops.projection.journal_events import JournalEvents
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.hints import command
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX, events_left, new_mark
 from bridge.projections.repairs import Restart
 from bridge.projections.replays import Replays, read_replays
+from bridge.projections.row_ids import mark_of, row_key
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.assemble import journal_traits
 from bridge.projections.worker.ports import PartitionId
+from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["Rebuild", "read_journals"]
 
@@ -48,13 +50,17 @@ _log = get_logger("bridge.projection")
 T = TypeVar("T")
 
 _RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
-_HEADS_AT_ONCE = 1_000
+_ENTRIES_AT_ONCE = 1_000
 
 
 @contextmanager
 def read_journals(
-    projection: ProjectionSpec, config: Config, cut: SubscribedTopics, progress: ProgressCallback
-) -> Iterator[Mapping[str, EventSpool]]:
+    projection: ProjectionSpec,
+    config: Config,
+    cut: SubscribedTopics,
+    if_unknown: IfUnknown | None,
+    progress: ProgressCallback,
+) -> Iterator[Mapping[str, JournalEvents]]:
     """Return each journal's events that precede the high watermarks of `cut`; blocks.
 
     Raises:
@@ -65,13 +71,17 @@ def read_journals(
             f"projection {projection.name} has start='now', so it leaves out earlier events",
             "remove that argument, or reset it without --from-journal",
         )
-    cut.require_any()
     cut.await_stable()
     with ExitStack() as stack:
-        spools = {name: stack.enter_context(EventSpool()) for name in config.journals}
-        for name, spool in spools.items():
+        spools = {}
+        for name, traits in journal_traits(config).items():
             context = JournalContext(config, name, brokers_of(config))
-            JournalCut(projection, context, cut, progress).read_into(spool)
+            events = JournalEvents(context, projection.tags, cut.logs, traits.id_header)
+            spools[name] = stack.enter_context(events)
+            JournalCut(projection, context, cut, if_unknown).read_into(events, progress)
+        # A poller's rows may belong in topics that the relay has yet to create.
+        if not any(events.count for events in spools.values()):
+            cut.require_any()
         yield spools
 
 
@@ -97,7 +107,7 @@ class Rebuild:
         projection: ProjectionSpec,
         config: Config,
         cut: SubscribedTopics,
-        spools: Mapping[str, EventSpool],
+        spools: Mapping[str, JournalEvents],
     ) -> None:
         self._name = projection.name
         self._store = projection.store
@@ -129,7 +139,7 @@ class Rebuild:
         if events_left(await self._retrying(partial(self._store.stored, self._name))) is not None:
             raise self._taken_over()
 
-    async def _apply(self, journal: str, spool: EventSpool, progress: ProgressCallback) -> None:
+    async def _apply(self, journal: str, spool: JournalEvents, progress: ProgressCallback) -> None:
         replays = await read_replays(self._store.control, self._name)
         claim: PartitionOwnership | None = replace(
             await self._claim((JOURNAL_PREFIX + journal, 0)),
@@ -151,20 +161,18 @@ class Rebuild:
         if claim is None:
             raise ClaimLostError
 
-    async def _remember(self, journal: str, spool: EventSpool) -> None:
+    async def _remember(self, journal: str, spool: JournalEvents) -> None:
         """Store the dedupe state that the topics would have left, which `wait_for` also reads."""
-        source = self._config.source_of(journal)
-        for tp, heads in groupby(spool.heads(), lambda head: head[:2]):
-            if tp not in self._cut.logs:
-                continue  # the topic was deleted
-            claim = await self._claim(tp)
-            offset = claim.next_offset - 1
-            while some := list(islice(heads, _HEADS_AT_ONCE)):
-                seen = [
-                    IncomingEvent(EntityKey(source, pid), number, False, offset, forgotten(time_ms))
-                    for *_, pid, number, time_ms in some
-                ]
-                async with self._store.advance(claim, claim.next_offset, seen):
+        traits = journal_traits(self._config)[journal]
+        for tp, log in self._cut.logs.items():
+            entries = _heads(spool, tp, traits.source, log.end - 1)
+            if traits.is_outbox:
+                # The marks come first, or `wait_for` would take a head for a row's id.
+                entries = chain(_row_entries(spool, tp, traits.source, log.end - 1), entries)
+            claim = None
+            while some := list(islice(entries, _ENTRIES_AT_ONCE)):
+                claim = claim or await self._claim(tp)
+                async with self._store.advance(claim, claim.next_offset, some):
                     pass
 
     async def _claim(self, tp: PartitionId) -> PartitionOwnership:
@@ -196,6 +204,26 @@ class Rebuild:
         )
 
 
+def _heads(
+    events: JournalEvents, tp: PartitionId, source: str, offset: int
+) -> Iterator[IncomingEvent]:
+    for pid, number, time_ms in events.heads(tp):
+        yield IncomingEvent(EntityKey(source, pid), number, False, offset, forgotten(time_ms))
+
+
+def _row_entries(
+    events: JournalEvents, tp: PartitionId, source: str, offset: int
+) -> Iterator[IncomingEvent]:
+    """Yield what `row_entries` would have stored for a partition's events."""
+    marks = set()
+    for pid, number, row_id in events.row_ids(tp):
+        if (mark := mark_of(row_id)) not in marks:
+            marks.add(mark)
+            yield IncomingEvent(EntityKey(source, mark), tp[1], True, offset)
+        if row_id:
+            yield IncomingEvent(EntityKey(source, row_key(pid, row_id)), number, True, offset)
+
+
 async def _pause(ms: float) -> bool:
     await asyncio.sleep(ms / 1000)
     return False
@@ -209,7 +237,7 @@ class JournalReplays:
     """
 
     def __init__(
-        self, replays: Replays, logs: Mapping[PartitionId, LogRange], spool: EventSpool
+        self, replays: Replays, logs: Mapping[PartitionId, LogRange], spool: JournalEvents
     ) -> None:
         self._replays = replays
         self._spool = spool

@@ -7,38 +7,34 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
-from functools import lru_cache
 
 from bridge.admin.context import JournalContext
-from bridge.admin.progress import ProgressCallback, with_progress
+from bridge.admin.progress import ProgressCallback
 from bridge.clock import wall_clock_ms
-from bridge.core.model.rows import EncodedRowKey, JournalRow, UnreadableRow, persistence_id_bytes
+from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import Encoded, EncodedBlock, single_rows
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.envelope.transactions import TransactionRecords
 from bridge.errors import ConfigError, OperatorError, SetupError
-from bridge.journals.ports.verify import RowState, VerifySource
 from bridge.kafka.acl.required import replay_transactional_id
 from bridge.kafka.factory import topic_names
 from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.ops.replay.deleted_events import PublishedEvents
-from bridge.ops.replay.reinstalled_rows import misplaced_rows
 from bridge.ops.replay.report import ReplayCounts
-from bridge.ops.replay.selection import EventFilter, RowSelection
-from bridge.ops.replay.spool import RowSpool
-from bridge.ops.replay.table_rows import TableRows
+from bridge.reconcile.history import History
+from bridge.reconcile.resend import RowSpool
+from bridge.reconcile.selection import EventFilter
 from bridge.reconcile.topics import read_records
 from bridge.reconcile.verdict import IfUnknown
-from bridge.reconcile.whole_journal import WholeJournal, shown_key
+from bridge.reconcile.whole_journal import shown_key
 from bridge.relay.shard_factory import BATCH_BYTES
 
 __all__ = ["Replay"]
 
 _HEADER = ("bridge_replay", "true")
-_EXAMPLES = 5
 
 
 class Replay:
@@ -65,12 +61,6 @@ class Replay:
         self._wanted = wanted
         self._includes_marked = includes_marked
         self._if_unknown = if_unknown
-        self._selection = RowSelection(wanted)
-        self._journal = WholeJournal(context, self._refusal)
-        self._ledger = context.ledger()
-        self._has_topic = lru_cache(context.names.routes)
-        self._doubtful_keys: list[str] = []
-        self._is_known_whole = False
         self.counts = ReplayCounts()
 
     def run(self, progress: ProgressCallback, *, dry_run: bool = False) -> None:
@@ -88,8 +78,8 @@ class Replay:
             id_ = replay_transactional_id(config.app, context.name, topic)
             publisher = stack.enter_context(closing(new(settings, id_, "", 0, b"")))
             self._check(publisher.open(min(BATCH_BYTES, target.max_message_bytes)))
-            self._select(spool, target, progress)
-            self._require_decided()
+            self._select(spool, target, progress).require_decided("sends")
+            spool.put_in_order()
             if schema_ids := schema_ids_of(config, context.name, read_only=True):
                 stack.callback(schema_ids.close)
             # The room for the relay's last headers takes the replay's header.
@@ -104,19 +94,27 @@ class Replay:
 
     def _select(
         self, spool: RowSpool, target: TopicFacts | None, progress: ProgressCallback
-    ) -> None:
-        context = self._context
-        published, done = PublishedEvents(context, self._wanted), 0
-        for rows in self._pages(spool, progress):
-            spool.add(rows, self._selects)
-            done += len(rows)
-            progress(f"reading {context.name}", done, 0)
-        self.counts.selected, unread = spool.finish()
-        self.counts.unreadable += unread
-        self.counts.unmatched_keys = self._selection.unmatched_keys()
-        self.counts.unmatched_tags = self._selection.unmatched_tags()
-        self._count_deleted(spool, published, progress)
-        self._restore_order(spool)
+    ) -> History:
+        context, counts = self._context, self.counts
+        published = PublishedEvents(context, self._wanted)
+        history = History(
+            context,
+            self._wanted,
+            spool,
+            counts,
+            self._refusal,
+            includes_marked=self._includes_marked,
+            if_unknown=self._if_unknown,
+            target=self._topic,
+        )
+        history.read(progress)
+        counts.unmatched_keys = history.selection.unmatched_keys()
+        counts.unmatched_tags = history.selection.unmatched_tags()
+        if not history.is_known_whole:
+            counts.deleted = sum(1 for _ in spool.without_row(published.keys(progress)))
+        deletes_rows = counts.deleted > 0 or context.journal.delete_after_ms is not None
+        counts.may_lack_more = deletes_rows and published.may_lack_events
+        history.restore_order()
         spans = context.whole_topics([self._topic])
         settings = context.brokers.settings
         records = read_records(settings, spans, progress=progress, source=context.source)
@@ -126,107 +124,7 @@ class Replay:
         if key := spool.overtaken():
             why = f"the topic lacks event {shown_key(key)}, but has a later one of that key"
             raise self._refusal(why, "replay to a new topic, so that the key's order is kept")
-
-    def _count_deleted(
-        self, spool: RowSpool, published: PublishedEvents, progress: ProgressCallback
-    ) -> None:
-        if not self._is_known_whole:
-            self.counts.deleted = spool.count_without_row(published.keys(progress))
-        deletes_rows = self.counts.deleted > 0 or self._context.journal.delete_after_ms is not None
-        self.counts.may_lack_more = deletes_rows and published.may_lack_events
-
-    def _restore_order(self, spool: RowSpool) -> None:
-        for key, number, is_certain in list(misplaced_rows(self._context, spool)):
-            if is_certain or self._if_unknown == "publish":
-                spool.renumber(key, number)
-                continue
-            spool.renumber(key, None)
-            self.counts.selected -= 1
-            self.counts.unknown_order += 1
-            name = key[0].decode(errors="replace")
-            if len(self._doubtful_keys) < _EXAMPLES and name not in self._doubtful_keys:
-                self._doubtful_keys.append(name)
-
-    def _require_decided(self) -> None:
-        unknown = self.counts.unknown_order + self.counts.unknown_id
-        if unknown and self._if_unknown is None:
-            raise self._refusal(
-                f"the order or identity of {unknown} rows is unknown; their keys include "
-                f"{self._doubtful_keys}",
-                "add `--if-unknown publish`, which sends them in the backfill's order and may so "
-                "reorder a key's events, or `--if-unknown skip`, which leaves them out",
-            )
-
-    def _pages(self, spool: RowSpool, progress: ProgressCallback) -> Iterator[Sequence[JournalRow]]:
-        context, keys = self._context, self._wanted.keys
-        if context.journal.is_outbox_from_log:
-            yield from self._table_pages(spool, progress)
-            return
-        if keys or not self._journal.scan_is_complete():
-            spool.limit_to(with_progress(self._keys(), progress, f"listing {context.name}", 0))
-        if context.journal.effective_layout.sent or self.counts.unreadable:
-            yield from self._table_pages(spool, progress)
-        yield from (rows for rows, _ in self._journal.pages(spool.unread(), scan=not keys))
-
-    def _table_pages(
-        self, spool: RowSpool, progress: ProgressCallback
-    ) -> Iterator[Sequence[JournalRow]]:
-        """Yield the rows that only the table has, and count those that are left out."""
-        self._journal.cursor(0)  # refuses a journal without one
-        sends_unknown, counts = self._if_unknown == "publish", self.counts
-        with TableRows(
-            self._context,
-            self._selection,
-            includes_marked=self._includes_marked,
-            sends_unknown=sends_unknown,
-        ) as table:
-            has_unmarked = self._context.journal.is_outbox_from_log or counts.unreadable
-            table.load(self._topic, progress, with_unmarked=bool(has_unmarked))
-            counts.unreadable = max(0, counts.unreadable - table.rewritten)
-            for rows in table.pages():
-                spool.expect(rows)
-                yield rows
-            counts.marked_sent = table.count("marked_sent")
-            counts.repeated = table.count_repeated()
-            if not sends_unknown:
-                counts.unknown_order = table.count("unknown_order")
-                counts.unknown_id = table.count("unknown_id")
-                self._doubtful_keys = table.doubtful_keys(_EXAMPLES)
-                spool.leave_out(table.keys_of_unknown_ids())
-
-    def _keys(self) -> Iterator[EncodedRowKey]:
-        wanted = list(map(persistence_id_bytes, self._wanted.keys))
-        journal = self._context.journal
-        has_order = journal.capabilities.has_commit_order
-        with closing(self._journal.open_source(0)[1]) as source:
-            for row in source.rows_of(wanted) if wanted else source.rows():
-                if row.state in (RowState.NOT_COPIED, RowState.UNIDENTIFIED):
-                    self.counts.unreadable += 1
-                elif has_order or row.state != RowState.PENDING:  # it may follow a hole
-                    yield row.persistence_id, row.sequence_nr
-            # This spares a replay of a few entities the reading of all topics.
-            if wanted and journal.effective_layout.sequence_nr:
-                self._is_known_whole = not _has_deleted_events(source, wanted)
-
-    def _selects(self, row: JournalRow) -> bool:
-        ledger = self._ledger
-        if not self._selection.matches(row):
-            return False
-        may_have_any_tag = type(row) is UnreadableRow and not row.tags_known
-        if not (may_have_any_tag or self._has_topic(row.tags)):
-            self.counts.without_topic += 1
-            return False
-        if ledger.discarded and row[:2] in ledger.discarded:
-            self.counts.discarded += 1
-            return False
-        for entity in ledger.entities_of(row.persistence_id) if ledger.entities else ():
-            if row.sequence_nr >= entity.first and entity.aggregate_type in (None, *row.tags):
-                self.counts.parked += 1
-                return False
-        if type(row) is UnreadableRow:
-            key = shown_key((persistence_id_bytes(row.persistence_id), row.sequence_nr))
-            raise self._refusal(f"event {key} cannot be sent: {row.reason}", "correct its row")
-        return True
+        return history
 
     def _encoded(
         self, rows: Sequence[JournalRow], encoder: RowEncoder, target: TopicFacts
@@ -258,14 +156,6 @@ class Replay:
     def _refusal(self, why: str, hint: str) -> OperatorError:
         what = f"journal {self._context.name} cannot be replayed to topic {self._topic}: {why}"
         return OperatorError(what, hint, code="command-refused")
-
-
-def _has_deleted_events(source: VerifySource, entities: Sequence[bytes]) -> bool:
-    """Return whether an event store may have deleted some events of these entities."""
-    first = dict.fromkeys(entities, 2**63)
-    for row in source.rows_of(entities):
-        first[row.persistence_id] = min(row.sequence_nr, first.get(row.persistence_id, 2**63))
-    return max(first.values()) > 1
 
 
 def _require_supported(context: JournalContext, wanted: EventFilter) -> None:

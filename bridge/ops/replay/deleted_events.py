@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback
 from bridge.core.model.rows import EncodedRowKey, persistence_id_bytes
-from bridge.ops.replay.selection import EventFilter
+from bridge.reconcile.selection import EventFilter
 from bridge.reconcile.topics import journal_topics, read_records
 
 __all__ = ["PublishedEvents"]

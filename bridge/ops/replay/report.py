@@ -5,6 +5,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
 from bridge.errors import OperatorError
+from bridge.reconcile.history import HistoryCounts
 
 __all__ = ["ReplayCounts"]
 
@@ -31,26 +32,11 @@ _UNCOUNTED: Final = "deleted rows whose records have expired, or that a poller h
 
 
 @dataclass(slots=True)
-class ReplayCounts:
-    """Numbers of events, as `docs/reference/json-output.md` defines them.
+class ReplayCounts(HistoryCounts):
+    """Numbers of events, as `docs/reference/json-output.md` defines them."""
 
-    Attributes:
-        may_lack_more: rows are deleted, and the topics no longer show all events.
-    """
-
-    selected: int = 0
     already_sent: int = 0
     sent: int = 0
-    parked: int = 0
-    discarded: int = 0
-    marked_sent: int = 0
-    deleted: int = 0
-    without_topic: int = 0
-    repeated: int = 0
-    unknown_order: int = 0
-    unknown_id: int = 0
-    unreadable: int = 0
-    may_lack_more: bool = False
     unmatched_keys: list[str] = field(default_factory=list)
     unmatched_tags: list[str] = field(default_factory=list)
 
@@ -80,7 +66,7 @@ class ReplayCounts:
 
     def as_dict(self, *, has_finished: bool) -> dict[str, Any]:
         """Return the counts as JSON. The keys are public."""
-        unavailable = self.unknown_order + self.unknown_id + self.unreadable
+        unavailable = self.unknown + self.unreadable
         is_complete = has_finished and not (self.left_out or self.may_lack_more)
         return {**asdict(self), "unavailable": unavailable, "complete": is_complete}
 

@@ -24,6 +24,7 @@ from bridge.envelope.json_null import is_json_null
 from bridge.envelope.subscription import Subscription
 from bridge.errors import OperatorError
 from bridge.logs import get_logger
+from bridge.projections.hints import command
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OutOfOrderError
@@ -240,7 +241,8 @@ def _foreign_beginning(key: PartitionKey) -> OperatorError:
         f"projection {key.projection}: partition {key.partition} of topic {key.topic} begins with "
         "records of a poller or of Debezium, which lack the type and sequence number of an event: "
         "the read model would miss them",
-        "to begin with the relay's first records, give the projection start='earliest-available'",
+        f"apply their rows with {command('reset', key.projection, '--from-journal')}; to begin "
+        "with the relay's first records, give the projection start='earliest-available'",
         code="projection-offsets",
     )
 

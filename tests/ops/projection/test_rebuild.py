@@ -237,19 +237,6 @@ def test_lost_cursors_are_refused(site: Site, kafka: Any) -> None:
 
 
 @pytest.mark.slow
-def test_an_outbox_table_is_refused(site: Site) -> None:
-    site.shop.execute(
-        "CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype text NOT NULL, "
-        "aggregateid text NOT NULL, type text NOT NULL, payload jsonb)"
-    )
-    site.shop.configure(journal={"layout": "debezium-outbox", "table": "outbox"})
-    site.run("init")
-    site.shop.execute("INSERT INTO outbox VALUES (gen_random_uuid(), 'red', 'a', 'Paid', '{}')")
-    site.shop.relay()
-    assert "it is an outbox table" in site.rebuild(code=6).err
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("record_format", ["raw", "json", "avro"])
 def test_handlers_get_the_same_events_as_from_the_topics(
     site: Site, record_format: str, registry: MockRegistry

@@ -9,7 +9,7 @@ from bridge.admin.progress import no_progress
 from bridge.errors import OperatorError
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.ops.replay.command import Replay
-from bridge.ops.replay.selection import EventFilter
+from bridge.reconcile.selection import EventFilter
 from tests.hostile.relays import Relay
 from tests.ops.replay.replays import (
     assert_equals_originals,

@@ -8,8 +8,8 @@ import pytest
 
 from bridge.admin.progress import no_progress
 from bridge.ops.replay.command import Replay
-from bridge.ops.replay.selection import EventFilter
 from bridge.reconcile import whole_journal
+from bridge.reconcile.selection import EventFilter
 from bridge.writer import Event, append
 from tests.integration.purging import purge_all
 from tests.journals.cassandra.subject import BridgeSubject

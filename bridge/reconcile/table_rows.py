@@ -19,12 +19,21 @@ from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
-from bridge.core.model.rows import EncodedRowKey, JournalRow, persistence_id_bytes, with_fields
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.numbering import last_number
+from bridge.core.model.rows import (
+    EncodedRowKey,
+    JournalRow,
+    persistence_id_bytes,
+    persistence_id_text,
+    with_fields,
+)
+from bridge.core.model.sharding import Shard
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
-from bridge.ops.replay.selection import RowSelection
-from bridge.reconcile.event_numbers import EventNumbers
+from bridge.reconcile.event_numbers import EventNumbers, EventOrigin
 from bridge.reconcile.journal_rows import rows_from, slowest_of
+from bridge.reconcile.selection import RowSelection
 from bridge.reconcile.topics import journal_topics
 
 __all__ = ["TableRows"]
@@ -100,23 +109,40 @@ class TableRows(EventNumbers):
         self._reads_log = context.journal.is_outbox_from_log
         self._substitute = 0 if self._reads_log else -_SUBSTITUTES
         self._first_relayed = self._substitute + _SUBSTITUTES
+        self._cursors: list[Cursor] = []
         self.rewritten = 0
 
-    def load(self, target: str, progress: ProgressCallback, *, with_unmarked: bool) -> None:
+    def load(self, target: str | None, progress: ProgressCallback, *, with_unmarked: bool) -> None:
         """Read the rows, and find their numbers. The target has those of earlier replays."""
         context = self._context
         if not self._read_table(progress, with_unmarked=with_unmarked):
             return
-        cursors = [committed.cursor for committed in context.cursors()]
+        cursors = self._cursors = [committed.cursor for committed in context.cursors()]
         self.add_rows(row for row, _ in rows_from(context, slowest_of(context, cursors)))
-        self.add_published([*journal_topics(context), target])
-        self._rows(_NOTE_EXPIRED, (self._first_relayed, target))
+        self.add_published([*journal_topics(context), *filter(None, [target])])
+        if target is not None:
+            self._rows(_NOTE_EXPIRED, (self._first_relayed, target))
         stored = ((row, is_marked) for page, is_marked in self._stored_pages() for row in page)
         for row, is_marked in stored:
             self._match(row, is_marked=is_marked)
         rows = map(_Row._make, self._select(_KEYS_WITH_SUBSTITUTES))
         for _, of_key in groupby(rows, lambda row: row.persistence_id):
             self._check_order(list(of_key))
+
+    def is_pending(self, key: EncodedRowKey) -> bool:
+        """Return whether the relay may have had yet to publish an event when `load` ran."""
+        pid, number = key
+        query = (
+            "SELECT 1 FROM known INDEXED BY known_number WHERE (pid, number, source) = (?, ?, ?)"
+        )
+        if not self._rows(query, (pid, number, EventOrigin.LOG)):
+            return False
+        # The log was read from the slowest shard's cursor. A trigger's copies show their own state.
+        return not self._reads_log or not any(
+            Shard(cursor.shard, cursor.shards).owns(persistence_id_text(pid))
+            and number <= last_number(cursor.position)
+            for cursor in self._cursors
+        )
 
     def count(self, reason: str) -> int:
         """Count the selected rows that are ``marked_sent``, ``unknown_order`` or ``unknown_id``."""

@@ -1,4 +1,4 @@
-"""The order and the selection of a replay's rows."""
+"""The order and the selection of the rows of a replay or a rebuild."""
 
 import pytest
 from hypothesis import given
@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
-from bridge.ops.replay.spool import RowSpool
+from bridge.reconcile.resend import RowSpool
 
 _KEYS = st.lists(st.tuples(st.sampled_from(["a", "A", "ü\0"]), st.integers(-2, 9)))
 
@@ -16,6 +16,7 @@ def _rows(keys, payload=b"{}"):
 
 
 def _keys(spool):
+    spool.put_in_order()
     return [row[:2] for page in spool.pages(PageLimits(7, 10**6)) for row in page]
 
 
@@ -37,6 +38,7 @@ def test_rows_keep_their_order_in_pages_of_a_limited_size(max_rows, max_bytes):
         spool.add(rows[400:], bool)
         spool.add(_rows([rows[0][:2]], b"a second row with this key"), bool)
         spool.finish()
+        spool.put_in_order()
         pages = list(spool.pages(PageLimits(max_rows, max_bytes)))
     assert [row for page in pages for row in page] == rows
     assert 90 <= max(map(len, pages)) <= 100
@@ -44,7 +46,8 @@ def test_rows_keep_their_order_in_pages_of_a_limited_size(max_rows, max_bytes):
 
 def test_a_list_of_keys_shows_what_a_scan_has_missed_and_excludes_newer_rows():
     with RowSpool() as spool:
-        spool.limit_to([(b"a", 1), (b"a", 2), (b"deleted", 1), (b"unwanted", 1)])
+        listed = [(b"a", 1), (b"a", 2), (b"deleted", 1), (b"unwanted", 1)]
+        spool.limit_to((key, True) for key in listed)
         spool.add(_rows([("a", 2), ("a", 4), ("unwanted", 1)]), lambda row: row[0] == "a")
         assert list(spool.unread()) == [(b"a", 1, 1), (b"deleted", 1, 1)]
         spool.add(_rows([("a", 1)]), bool)

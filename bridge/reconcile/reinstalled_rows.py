@@ -14,7 +14,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import is_later
 from bridge.core.model.rows import EncodedRowKey
 from bridge.journals.registry import renumbering_of
-from bridge.ops.replay.spool import RowSpool
+from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.row_order import RowOrder
 
 __all__ = ["MisplacedRow", "misplaced_rows"]

@@ -1,4 +1,4 @@
-"""The events that the options of a replay select."""
+"""The events that a replay or a rebuild selects."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,0 +1,275 @@
+"""Read every event that a journal still has, with its number, for a replay or a rebuild.
+
+Relays and writers may be running. The keys of the rows are listed first, unless a scan is sure to
+find them all. The relay's reader then supplies the contents in commit order. What it does not
+return is read entity by entity: rows of a journal that is read from a log or has no order, and
+outbox rows whose copies were purged while it ran. `TableRows` supplies the rows of an outbox table
+that the database has no numbers for.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from functools import lru_cache
+from operator import attrgetter
+
+from bridge.admin.context import JournalContext
+from bridge.admin.progress import ProgressCallback, with_progress
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.rows import (
+    EncodedRowKey,
+    JournalRow,
+    UnreadableRow,
+    persistence_id_bytes,
+    persistence_id_text,
+)
+from bridge.core.model.sharding import Shard
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
+from bridge.reconcile.reinstalled_rows import misplaced_rows
+from bridge.reconcile.resend import RowSpool, key_of
+from bridge.reconcile.selection import EventFilter, RowSelection
+from bridge.reconcile.table_rows import TableRows
+from bridge.reconcile.verdict import IfUnknown
+from bridge.reconcile.whole_journal import WholeJournal, shown_key
+
+__all__ = ["History", "HistoryCounts"]
+
+_EXAMPLES = 5
+
+
+@dataclass(slots=True)
+class HistoryCounts:
+    """The selected events, and those left out, as `docs/reference/json-output.md` defines them.
+
+    Attributes:
+        may_lack_more: rows are deleted, and the topics no longer show all events.
+    """
+
+    selected: int = 0
+    parked: int = 0
+    discarded: int = 0
+    marked_sent: int = 0
+    deleted: int = 0
+    without_topic: int = 0
+    repeated: int = 0
+    unknown_order: int = 0
+    unknown_id: int = 0
+    unreadable: int = 0
+    may_lack_more: bool = False
+
+    @property
+    def unknown(self) -> int:
+        """The rows that are left out because their order or identity is unknown."""
+        return self.unknown_order + self.unknown_id
+
+
+class History:
+    """Fills a spool with the events that `wanted` selects.
+
+    Args:
+        counts: is kept up to date.
+        refusal: builds an error from reason and hint.
+        only_published: leave out the events that the relay has yet to publish.
+        includes_marked: also take the rows that a poller has marked as sent.
+        if_unknown: the decision for rows whose order or identity is unknown.
+        target: a topic that has the substitute numbers of earlier replays.
+
+    Attributes:
+        ledger: the parked and discarded events. It is read after the cursors.
+        is_known_whole: the rows themselves show that none of the wanted ones was deleted.
+    """
+
+    def __init__(
+        self,
+        context: JournalContext,
+        wanted: EventFilter,
+        spool: RowSpool,
+        counts: HistoryCounts,
+        refusal: Callable[[str, str], Exception],
+        *,
+        only_published: bool = False,
+        includes_marked: bool = False,
+        if_unknown: IfUnknown | None = None,
+        target: str | None = None,
+    ) -> None:
+        self._context = context
+        self._wanted = wanted
+        self._spool = spool
+        self._counts = counts
+        self._refusal = refusal
+        self._only_published = only_published
+        self._includes_marked = includes_marked
+        self._if_unknown = if_unknown
+        self._target = target
+        self._layout = context.journal.effective_layout
+        self._journal = WholeJournal(context, refusal)
+        self._has_topic = lru_cache(context.names.routes)
+        self._doubtful_keys: list[str] = []
+        self.selection = RowSelection(wanted)
+        self.ledger = ParkedLedger()
+        self.is_known_whole = False
+
+    def read(self, progress: ProgressCallback) -> None:
+        """Fill the spool and finish it; blocks.
+
+        Raises:
+            OperatorError: a cursor is lost, or a selected row is unreadable.
+            BridgeError: the database or the brokers cannot be read.
+        """
+        done = 0
+        for rows, is_ordered in self._pages(progress):
+            self._spool.add(rows, self._selects, self._sort_key(is_ordered=is_ordered))
+            done += len(rows)
+            progress(f"reading {self._context.name}", done, 0)
+        self._counts.selected, unread = self._spool.finish()
+        self._counts.unreadable += unread
+        if row := self._spool.first_unreadable():
+            why = f"event {shown_key(key_of(row))} cannot be sent: {row.reason}"
+            raise self._refusal(why, "correct its row")
+
+    def restore_order(self) -> None:
+        """Renumber the rows that a new installation of the trigger has numbered too high."""
+        for key, number, is_certain in list(misplaced_rows(self._context, self._spool)):
+            if is_certain or self._if_unknown == "publish":
+                self._spool.renumber(key, number)
+                continue
+            self._spool.remove(key)
+            self._counts.selected -= 1
+            self._counts.unknown_order += 1
+            name = key[0].decode(errors="replace")
+            if len(self._doubtful_keys) < _EXAMPLES and name not in self._doubtful_keys:
+                self._doubtful_keys.append(name)
+
+    def require_decided(self, verb: str) -> None:
+        """Refuse rows in doubt, unless there is a decision. `verb` says what the command does."""
+        unknown = self._counts.unknown
+        if unknown and self._if_unknown is None:
+            raise self._refusal(
+                f"the order or identity of {unknown} rows is unknown; their keys include "
+                f"{self._doubtful_keys}",
+                f"add `--if-unknown publish`, which {verb} them in the backfill's order and may so "
+                "reorder a key's events, or `--if-unknown skip`, which leaves them out",
+            )
+
+    def _pages(self, progress: ProgressCallback) -> Iterator[tuple[Sequence[JournalRow], bool]]:
+        """Yield all rows, and whether they are in commit order."""
+        self._journal.cursor(0)  # refuses a journal without one
+        if self._context.journal.is_outbox_from_log:
+            if self._only_published:
+                self._spool.limit_to(())
+            yield from self._table_pages(progress, with_unmarked=True)
+            return
+
+        keys = self._wanted.keys
+        if keys or self._only_published or not self._journal.scan_is_complete():
+            step = f"listing {self._context.name}"
+            self._spool.limit_to(with_progress(self._listed(), progress, step, 0))
+        if self._layout.sent or self._counts.unreadable:
+            yield from self._table_pages(progress, with_unmarked=self._counts.unreadable > 0)
+        else:
+            self.ledger = self._context.ledger()
+        yield from self._journal.pages(self._spool.unread(), scan=not keys)
+
+    def _sort_key(self, *, is_ordered: bool) -> Callable[[JournalRow], int] | None:
+        """A handler may read other entities, so a rebuild comes close to the order of the commits.
+
+        An outbox table's numbers count all its events, with the substitutes first.
+        """
+        if not self._only_published:
+            return None
+        if self._layout.sequence_nr is None:
+            return attrgetter("sequence_nr")
+        return None if is_ordered else attrgetter("timestamp_ms")
+
+    def _listed(self) -> Iterator[tuple[EncodedRowKey, bool]]:
+        """Yield each row's key, and whether it is wanted."""
+        entities = list(map(persistence_id_bytes, self._wanted.keys))
+        # Only its own shard's cursor shows whether a row is published.
+        shards = self._journal.cursor(0).shards if self._only_published else 1
+        for shard in range(shards):
+            with closing(self._journal.open_source(shard)[1]) as source:
+                rows: Iterable[SourceEvent] = (
+                    source.rows_of(entities) if entities else source.rows()
+                )
+                if shards > 1:
+                    owns = Shard(shard, shards).owns
+                    rows = (row for row in rows if owns(persistence_id_text(row.persistence_id)))
+                yield from self._with_numbers(rows)
+                # This spares a replay of a few entities the reading of all topics.
+                if entities and self._layout.sequence_nr:
+                    self.is_known_whole = not _has_deleted_events(source, entities)
+
+    def _with_numbers(self, rows: Iterable[SourceEvent]) -> Iterator[tuple[EncodedRowKey, bool]]:
+        # Without a commit order, a pending row may follow a hole.
+        has_order = self._context.journal.capabilities.has_commit_order
+        takes_pending = has_order and not self._only_published
+        tags = frozenset(self._wanted.tags)
+        for row in rows:
+            if row.state in (RowState.NOT_COPIED, RowState.UNIDENTIFIED):
+                self._counts.unreadable += 1
+                continue
+            is_due = takes_pending or row.state != RowState.PENDING
+            has_other_tags = bool(tags) and row.tags_known and tags.isdisjoint(row.tags)
+            yield (row.persistence_id, row.sequence_nr), is_due and not has_other_tags
+
+    def _table_pages(
+        self, progress: ProgressCallback, *, with_unmarked: bool
+    ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
+        """Yield the rows that only the table has, and count those that are left out."""
+        sends_unknown, counts = self._if_unknown == "publish", self._counts
+        with TableRows(
+            self._context,
+            self.selection,
+            includes_marked=self._includes_marked,
+            sends_unknown=sends_unknown,
+        ) as table:
+            table.load(self._target, progress, with_unmarked=with_unmarked)
+            self.ledger = self._context.ledger()
+            counts.unreadable = max(0, counts.unreadable - table.rewritten)
+            for rows in table.pages():
+                keys = list(map(key_of, rows))
+                if self._only_published:
+                    keys = [key for key in keys if not table.is_pending(key)]
+                self._spool.expect(keys)
+                yield rows, False
+            counts.marked_sent = table.count("marked_sent")
+            counts.repeated = table.count_repeated()
+            if not sends_unknown:
+                counts.unknown_order = table.count("unknown_order")
+                counts.unknown_id = table.count("unknown_id")
+                self._doubtful_keys = table.doubtful_keys(_EXAMPLES)
+                self._spool.leave_out(table.keys_of_unknown_ids())
+
+    def _selects(self, row: JournalRow) -> bool:
+        if not self.selection.matches(row):
+            return False
+        may_have_any_tag = type(row) is UnreadableRow and not row.tags_known
+        if not (may_have_any_tag or self._has_topic(row.tags)):
+            self._counts.without_topic += 1
+            return False
+        if self.ledger.discarded and row[:2] in self.ledger.discarded:
+            self._counts.discarded += 1
+            return False
+        if self.ledger.entities and self._is_parked(row):
+            self._counts.parked += 1
+            return False
+        # A row without a usable key is never published.
+        return not (self._only_published and row.persistence_id.startswith(STAND_IN_PREFIX))
+
+    def _is_parked(self, row: JournalRow) -> bool:
+        if self._only_published:
+            return self.ledger.is_parked(row.persistence_id, row.sequence_nr)
+        # The relay will park the entity's pending events too.
+        return any(
+            row.sequence_nr >= entity.first and entity.aggregate_type in (None, *row.tags)
+            for entity in self.ledger.entities_of(row.persistence_id)
+        )
+
+
+def _has_deleted_events(source: VerifySource, entities: Sequence[bytes]) -> bool:
+    """Return whether an event store may have deleted some events of these entities."""
+    first = dict.fromkeys(entities, 2**63)
+    for row in source.rows_of(entities):
+        first[row.persistence_id] = min(row.sequence_nr, first.get(row.persistence_id, 2**63))
+    return max(first.values()) > 1
