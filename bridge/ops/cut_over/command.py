@@ -18,9 +18,8 @@ from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
 from bridge.ops.cut_over.poller.detection import is_from_poller
 from bridge.ops.cut_over.poller.plan import PollerPlan
 from bridge.ops.cut_over.poller.rows import named_topics
-from bridge.ops.reanchor.topic_state import tag_topics
 from bridge.reconcile.later_records import read_journal_records
-from bridge.reconcile.topics import TopicRecord, read_records
+from bridge.reconcile.topics import TopicRecord, read_records, tag_topics
 from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["CutOverCommand", "is_cut_over"]

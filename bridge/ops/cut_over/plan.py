@@ -29,13 +29,12 @@ from bridge.ops.cut_over.proof import Proof
 from bridge.ops.cut_over.report import CutOverReport, EventKind
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.topic_index import TopicIndex
-from bridge.ops.reanchor.topic_state import tag_topics
 from bridge.reconcile.content import ContentRules, Part, digest
 from bridge.reconcile.event_facts import event_id_facts
 from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
 from bridge.reconcile.retention import CLOCK_SKEW_MS
 from bridge.reconcile.tombstones import Tombstones
-from bridge.reconcile.topics import read_messages
+from bridge.reconcile.topics import read_messages, tag_topics
 from bridge.reconcile.verdict import IfUnknown
 from bridge.relay.backfill_order import doubtful_backfill_keys
 

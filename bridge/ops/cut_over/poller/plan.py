@@ -26,10 +26,9 @@ from bridge.ops.cut_over.poller.verdict import (
 )
 from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.topic_index import TopicIndex
-from bridge.ops.reanchor.topic_state import tag_topics
 from bridge.reconcile.content import ContentRules
 from bridge.reconcile.retention import CLOCK_SKEW_MS
-from bridge.reconcile.topics import TopicRecord, read_messages, record_of
+from bridge.reconcile.topics import TopicRecord, read_messages, record_of, tag_topics
 from bridge.relay.backfill_order import doubtful_backfill_keys
 from bridge.relay.take_over import TakeOver
 
