@@ -122,8 +122,8 @@ def _once(
 ) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as after SIGINT
     from bridge.admin.losses import require_no_losses
-    from bridge.ops.verify.run import verify as compare
     from bridge.ops.verify.view import report_text
+    from bridge.reconcile.verification.run import verify as compare
 
     with StepProgress() as view:
         report = compare(
@@ -132,7 +132,7 @@ def _once(
             sample=sample,
             progress=view.step,
             keys_only=keys_only,
-            write_receipts=receipts,
+            with_receipts=receipts,
         )
     if as_json:
         click.echo(json.dumps(report.as_dict(), ensure_ascii=False, indent=2))

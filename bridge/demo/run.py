@@ -21,7 +21,7 @@ from bridge.demo.timestamp_reader import TimestampReader
 from bridge.demo.writers import Writers
 from bridge.journals.registry import open_installer
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.verify.run import verify
+from bridge.reconcile.verification.run import verify
 
 __all__ = ["DemoOptions", "run_demo"]
 

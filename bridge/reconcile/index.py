@@ -51,6 +51,8 @@ class Origin(IntEnum):
     """An event that lacks a record, and is not to be published."""
     CONFIRMED = 7
     """An event whose record was found, for a later comparison that has less evidence."""
+    OLD_ROW = 8
+    """A row that may predate `start: now`. It has only an entity and an event id."""
 
 
 class RecordState(IntEnum):

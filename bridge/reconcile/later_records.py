@@ -14,22 +14,23 @@ from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback, no_progress
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
-from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.reconcile.journal_rows import event_id_of, id_column, id_header, rows_from, slowest_of
-from bridge.reconcile.temp_database import TempDatabase
+from bridge.reconcile import journal_rows
+from bridge.reconcile.index import Index, Origin
+from bridge.reconcile.loading import IndexLoader
 from bridge.reconcile.topics import TopicRecord, read_records
 
 __all__ = ["read_journal_records"]
 
-_TABLES = """
-CREATE TABLE later (topic TEXT, part INTEGER, off INTEGER, key BLOB, problem TEXT, id INTEGER);
-CREATE TABLE ids (id INTEGER PRIMARY KEY);
+_IS_HELD_BACK = f"origin = {Origin.FOREIGN:d}"
+_IS_OURS = (
+    f"event_id IN (SELECT event_id FROM records WHERE NOT {_IS_HELD_BACK} AND event_id NOTNULL)"
+)
+_HELD_BACK = f"""
+SELECT topic, partition, offset, pid, problem, event_id, NOT {_IS_OURS} FROM records
+WHERE {_IS_HELD_BACK}
 """
-_IS_OURS = "id IN (SELECT id FROM ids)"
 _BATCH = 5_000
-_ATTEMPTS = 5
-"""Reads of the journal, which fail if a relay has purged the rows after the cursor meanwhile."""
 
 
 def read_journal_records(
@@ -40,6 +41,7 @@ def read_journal_records(
     wants: Callable[[str, int, bytes | None], bool] | None = None,
     progress: ProgressCallback = no_progress,
     parts: bool = False,
+    id_header: str | None = None,
     start: Cursor | None = None,
 ) -> Iterator[TopicRecord]:
     """Like `read_records`, but the connector's records from after a cut-over are not foreign.
@@ -52,88 +54,62 @@ def read_journal_records(
     """
     read = partial(read_records, context.brokers.settings, spans, wants, progress, parts=parts)
     if cut_over is None:
-        yield from read()
+        yield from read(id_header=id_header)
         return
-    records = read(id_header=id_header(context), source=context.source)
-    with _LaterRecords(context, cut_over, spans, start) as later:
-        yield from later.classified(records)
+    records = read(id_header=id_header or journal_rows.id_header(context), source=context.source)
+    with Index() as index:
+        yield from _holding_back(index, records, cut_over)
+        loader = IndexLoader(context, index, journal_rows.id_column(context))
 
+        def add_published() -> None:
+            now = context.whole_topics({topic for topic, _ in spans})
+            above = {
+                at: (max(now[at][0], end), now[at][1])
+                for at, (_, end) in spans.items()
+                if at in now
+            }
+            loader.add_topics(above, cut_over, Origin.LATER, with_foreign=False)
+            loader.add_dead_letters()
 
-class _LaterRecords(TempDatabase):
-    """Holds records back until the journal's event ids are known."""
-
-    def __init__(
-        self,
-        context: JournalContext,
-        cut_over: CutOver,
-        spans: OffsetRanges,
-        start: Cursor | None,
-    ) -> None:
-        super().__init__(_TABLES)
-        self._context = context
-        self._cut_over = cut_over
-        self._spans = spans
-        self._start = start
-
-    def classified(self, records: Iterable[TopicRecord]) -> Iterator[TopicRecord]:
-        for is_doubtful, group in groupby(records, self._is_doubtful):
-            while batch := list(islice(group, _BATCH)):
-                if is_doubtful:
-                    rows = ((*record[:4], record.problem, record.event_id) for record in batch)
-                    self._insert("INSERT INTO later VALUES (?, ?, ?, ?, ?, ?)", rows)
-                else:
-                    self._add_ids(record.event_id for record in batch if not record.is_foreign)
-                    yield from batch
-        for add in (self._add_left, self._add_unpublished, self._add_published):
-            if self._rows(f"SELECT 1 FROM later WHERE NOT {_IS_OURS} LIMIT 1"):
+        for add in (
+            partial(loader.add_cut_over, cut_over),
+            partial(loader.add_unpublished, start),
+            add_published,
+        ):
+            if index.has("records", f"{_IS_HELD_BACK} AND NOT {_IS_OURS}"):
                 add()
-        found = self._select(f"SELECT *, NOT {_IS_OURS} FROM later")
-        for topic, partition, offset, key, problem, id_, foreign in found:
+        for topic, partition, offset, key, problem, event_id, is_foreign in index.select(
+            _HELD_BACK
+        ):
             yield TopicRecord(
-                topic, partition, offset, key, None, 0, problem, event_id=id_, is_foreign=foreign
+                topic,
+                partition,
+                offset,
+                key,
+                None,
+                0,
+                problem,
+                event_id=event_id,
+                is_foreign=is_foreign,
             )
 
-    def _is_doubtful(self, record: TopicRecord) -> bool:
+
+def _holding_back(
+    index: Index, records: Iterable[TopicRecord], cut_over: CutOver
+) -> Iterator[TopicRecord]:
+    """Yield the records whose producer is clear. Store the others, and the relay's event ids."""
+
+    def is_doubtful(record: TopicRecord) -> bool:
         has_id = record.is_foreign and record.event_id is not None
-        return has_id and record.offset >= self._cut_over.end(record.topic, record.partition)
+        return has_id and record.offset >= cut_over.end(record.topic, record.partition)
 
-    def _add_ids(self, ids: Iterable[int | None]) -> None:
-        rows = ((event_id,) for event_id in ids if event_id is not None)
-        self._insert("INSERT OR IGNORE INTO ids VALUES (?)", rows)
-
-    def _add_left(self) -> None:
-        self._add_ids(event.event_id for event in self._cut_over.events())
-
-    def _add_unpublished(self) -> None:
-        column, cursor = id_column(self._context), self._cursor()
-        for attempts_left in reversed(range(_ATTEMPTS)):
-            try:
-                rows = rows_from(self._context, cursor) if cursor else ()
-                self._add_ids(event_id_of(row, column) for row, _ in rows)
-            except OperatorError:
-                failed, cursor = cursor, self._cursor()
-                if cursor == failed or not attempts_left:
-                    raise
+    for are_doubtful, group in groupby(records, is_doubtful):
+        while batch := list(islice(group, _BATCH)):
+            if are_doubtful:
+                entries = ((*r[:4], r.problem, r.event_id, Origin.FOREIGN) for r in batch)
+                index.add(
+                    "records", "topic, partition, offset, pid, problem, event_id, origin", entries
+                )
             else:
-                return
-
-    def _cursor(self) -> Cursor | None:
-        if self._start is not None:
-            return self._start
-        cursors = [stored.cursor for stored in self._context.cursors()]
-        return slowest_of(self._context, cursors) if cursors else None
-
-    def _add_published(self) -> None:
-        """Add the relay's records above the spans, and all dead letters."""
-        settings, letters = self._context.brokers.settings, self._context.dead_letter_topic
-        for names, header in (
-            ({topic for topic, _ in self._spans}, id_header(self._context)),
-            ({letters}, id_column(self._context)),
-        ):
-            spans = {
-                at: (max(begin, self._spans.get(at, (0, 0))[1]), end)
-                for at, (begin, end) in self._context.whole_topics(names).items()
-                if at in self._spans or at[0] == letters
-            }
-            found = read_records(settings, spans, id_header=header, source=self._context.source)
-            self._add_ids(record.event_id for record in found if not record.is_foreign)
+                index.add("records", "event_id", ((r.event_id,) for r in batch if not r.is_foreign))
+                yield from batch

@@ -19,13 +19,25 @@ from bridge.reconcile.index import NO_TOPIC, Index, Origin
 from bridge.reconcile.journal_rows import rows_from, slowest_of
 from bridge.reconcile.topics import TopicRecord, read_records
 
-__all__ = ["CONTENT_COLUMNS", "ID_COLUMNS", "IndexLoader", "add_topic_records"]
+__all__ = [
+    "CONTENT_COLUMNS",
+    "ID_COLUMNS",
+    "RECORD_COLUMNS",
+    "IndexLoader",
+    "add_topic_records",
+    "record_values",
+]
 
 CONTENT_COLUMNS = "payload, event_type, time_ms, shift_ms"
 """The columns of ``rows`` for the results of `IndexLoader.content_of`."""
 
 ID_COLUMNS = "event_id, is_uuid"
 """Those for the results of `IndexLoader.event_id_of`."""
+
+RECORD_COLUMNS = (
+    "topic, pid, sequence_nr, partition, offset, late, payload, event_type, time_ms, event_id"
+)
+"""The columns of ``records`` for the results of `record_values`."""
 
 _NO_CONTENT = (None, None, None)
 _NO_PAYLOAD = stored_digests(b"", {})[0]
@@ -36,29 +48,21 @@ _ATTEMPTS = 10
 """Reads after the cursors, which fail if relays have released or purged those rows meanwhile."""
 
 
+def record_values(record: TopicRecord) -> tuple[object, ...]:
+    """Return a record's `RECORD_COLUMNS`."""
+    topic, partition, offset, key, sequence_nr, late, _, parts, _, event_id, _, _ = record
+    known_id = None if event_id == _NO_ID else event_id
+    return topic, key, sequence_nr, partition, offset, late, *(parts or _NO_CONTENT), known_id
+
+
 def add_topic_records(
     index: Index, records: Iterable[TopicRecord], origin: Origin = Origin.TOPIC
 ) -> None:
     """Store records. Those without a sequence number get the origin `FOREIGN`."""
-    columns = "topic, pid, sequence_nr, partition, offset, late, payload, event_type, time_ms"
     for is_foreign, group in groupby(records, lambda record: record.sequence_nr is None):
         code = int(Origin.FOREIGN if is_foreign else origin)
-        entries = (
-            (
-                record.topic,
-                record.key,
-                record.sequence_nr,
-                record.partition,
-                record.offset,
-                record.late,
-                *(record.parts or _NO_CONTENT),
-                None if record.event_id == _NO_ID else record.event_id,
-                record.integer_id,
-                code,
-            )
-            for record in group
-        )
-        index.add("records", f"{columns}, event_id, rising_id, origin", entries)
+        entries = ((*record_values(record), record.integer_id, code) for record in group)
+        index.add("records", f"{RECORD_COLUMNS}, rising_id, origin", entries)
 
 
 class IndexLoader:
@@ -102,6 +106,9 @@ class IndexLoader:
         cut_over: CutOver | None,
         origin: Origin = Origin.TOPIC,
         progress: ProgressCallback = no_progress,
+        *,
+        with_ids: bool = True,
+        with_foreign: bool = True,
         rising_header: str | None = None,
     ) -> None:
         """Add the records in these offsets, with their content and event ids."""
@@ -111,10 +118,12 @@ class IndexLoader:
             spans,
             progress=progress,
             parts=True,
-            id_header=self.id_header,
+            id_header=self.id_header if with_ids else None,
             rising_header=rising_header,
             source=context.source if cut_over else None,
         )
+        if not with_foreign:
+            records = (record for record in records if record.sequence_nr is not None)
         add_topic_records(self._index, records, origin)
 
     def add_dead_letters(self) -> None:

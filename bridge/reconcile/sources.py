@@ -1,7 +1,6 @@
 """Open the journal's side of a comparison."""
 
 from collections.abc import Callable
-from functools import partial
 from typing import TypeVar
 
 from bridge.admin.context import JournalContext
@@ -11,7 +10,6 @@ from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.registry import open_verify_source
 from bridge.kafka.factory import published_heads
-from bridge.reconcile.numbered_source import NumberedSource
 
 __all__ = ["open_current_source", "open_source"]
 
@@ -25,15 +23,14 @@ _RETRIES = 10
 def open_source(
     context: JournalContext, cursor: Cursor | None, *, contents: bool = False
 ) -> VerifySource:
-    """Call `open_verify_source`, and add what only Kafka holds: published heads, or numbers."""
+    """Call `open_verify_source`, with the published heads, which only Kafka holds."""
 
     def heads() -> HeadsView:
         return published_heads(context.config, context.name, context.topics)
 
-    open_at = partial(open_verify_source, context.config, context.name, contents=contents)
-    if not context.journal.is_outbox_from_log:
-        return open_at(cursor, heads)
-    return NumberedSource(context, open_at(None, heads), cursor)
+    # The rows of such a table do not show where the cursor is.
+    at = None if context.journal.is_outbox_from_log else cursor
+    return open_verify_source(context.config, context.name, at, heads, contents=contents)
 
 
 def open_current_source(

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
-from bridge.ops.verify.report import FindingKind
+from bridge.reconcile.verification.report import FindingKind
 from tests.chaos.cluster import Cluster
 from tests.chaos.deliveries import Deliveries
 from tests.chaos.faults import FAULTS, FaultTargets, kinds_for

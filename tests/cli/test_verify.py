@@ -6,9 +6,10 @@ import pytest
 
 from bridge.cli.entry_point import run
 from bridge.cli.progress import progress_bar
-from bridge.ops.verify.report import EXAMPLES, Example, FindingKind, Report, ReportedFindings
 from bridge.ops.verify.view import json_lines, text_lines
 from bridge.ops.verify.watch import Round
+from bridge.reconcile.report import EXAMPLES, Example
+from bridge.reconcile.verification.report import FindingKind, Report, ReportedFindings
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ _LOADED = [
     "bridge.journals.sqlite.factory",
     "bridge.kafka.produce.bulk.publisher",
     "bridge.ops.reanchor.reanchorer",
-    "bridge.ops.verify.run",
+    "bridge.reconcile.verification.run",
     "bridge.relay.factory",
     "bridge.relay.process.gate",
     "bridge.relay.process.memory_tuning",

@@ -3,19 +3,20 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, field, replace
-from typing import NamedTuple, TextIO
+from dataclasses import replace
+from itertools import groupby
+from typing import TextIO
 
 from bridge.admin.context import JournalContext
 from bridge.admin.losses import known_losses
 from bridge.admin.start_point import StartPoint
 from bridge.core.compare.answer import Answer
-from bridge.core.compare.order import OrderFacts
+from bridge.core.compare.identity import is_rewritten
+from bridge.core.compare.order import is_later
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.losses import Losses
-from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.records import TopicFacts
+from bridge.journals.ports.verify import RowState
 from bridge.journals.shared.restores.witness import (
     AFTER_FLUSH,
     FLUSHED,
@@ -23,37 +24,70 @@ from bridge.journals.shared.restores.witness import (
     FlushedProblem,
     new_token,
 )
-from bridge.journals.shared.trigger.renumbering import RenumberedSource, renumbered
+from bridge.journals.shared.trigger.renumbering import RenumberedSource
 from bridge.logs import get_logger
-from bridge.ops.reanchor.compaction import SupersededEvents
-from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
-from bridge.ops.reanchor.reinstallation import TriggerHistory, trigger_history
+from bridge.ops.reanchor.entries import RowEntries, add_rows_of_unknown_age
+from bridge.ops.reanchor.reinstallation import trigger_history
 from bridge.ops.reanchor.report import Difference, DiffReport
-from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
-from bridge.ops.reanchor.topic_state import TopicState, needs_cut_over, read_topic_state
-from bridge.ops.reanchor.unknown_age import RowsOfUnknownAge
-from bridge.reconcile.event_numbers import EventNumbers
-from bridge.reconcile.journal_rows import id_column, rows_from
+from bridge.ops.reanchor.topic_state import needs_cut_over, read_topic_state
+from bridge.reconcile.compaction import CompactedKeys
+from bridge.reconcile.deleted_rows import (
+    explain_by_deletions,
+    explain_by_rows,
+    unexplained_entities,
+)
+from bridge.reconcile.index import (
+    IN_TOPIC,
+    IS_PRESENT,
+    Index,
+    Origin,
+    Pairing,
+    RecordEntry,
+    RecordState,
+    RowEntry,
+)
+from bridge.reconcile.loading import IndexLoader
+from bridge.reconcile.matchers.event_id import Scope, likeliest_candidates, match_by_event_id
+from bridge.reconcile.matchers.number import mark_taken, match_by_number
+from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.row_order import RowOrder
 from bridge.reconcile.sources import open_source
-from bridge.reconcile.topics import read_records
-from bridge.reconcile.verdict import IfUnknown
+from bridge.reconcile.verdict import EventVerdict, IfUnknown, TopicEvidence, verdict_of
 
-__all__ = ["TopicDiff", "compare_with_topics"]
+__all__ = ["TopicDiff", "lost_records"]
 
 _log = get_logger("bridge.relay")
 
+_IS_CONNECTORS = f"origin = {Origin.FOREIGN:d} AND event_id IS NOT NULL"
+_LEAVE_TO_CONNECTOR = f"""
+UPDATE rows SET pairing = {Pairing.SAME:d}, record = NULL WHERE NOT {IS_PRESENT} AND EXISTS (
+  SELECT 1 FROM records
+  WHERE (records.event_id, records.topic) = (foreign_id, rows.topic)
+    AND origin = {Origin.FOREIGN:d})
+"""
+_ADD_LOGGED = f"""
+INSERT INTO records (topic, pid, sequence_nr, payload, event_type, time_ms, event_id, origin)
+SELECT topic, pid, sequence_nr, payload, event_type, time_ms, event_id, {Origin.LOG:d} FROM rows
+WHERE NOT is_backfill
+"""
+_HAS_DELETED = f"""
+{IN_TOPIC} AND (state = {RecordState.DELETED:d} OR (state = {RecordState.FREE:d} AND EXISTS (
+  SELECT 1 FROM records AS later
+  WHERE (later.pid, later.topic) = (records.pid, records.topic)
+    AND later.sequence_nr > records.sequence_nr
+    AND later.state IN ({RecordState.TAKEN:d}, {RecordState.PURGED:d}))))
+"""
+_IS_LOST = f"{IN_TOPIC} AND state IN ({RecordState.FREE:d}, {RecordState.SURPLUS:d})"
+_NEEDS_VERDICT = f"pairing NOT IN ({Pairing.EQUAL:d}, {Pairing.SAME:d}) OR is_uncertain"
 
-def compare_with_topics(
-    context: JournalContext,
-    start: StartPoint,
-    *,
-    by_number: bool,
-    report: TextIO | None,
-    cursors: Sequence[Cursor] = (),
-    if_unknown: IfUnknown | None = None,
-) -> "TopicDiff":
-    """Index all records of the topics, and compare the journal with them. Close the result.
+
+def lost_records(index: Index) -> Iterator[RecordEntry]:
+    """Return the records whose events the journal has lost, by entity and sequence number."""
+    return index.records(f"{_IS_LOST} ORDER BY +pid, sequence_nr, topic, partition, offset")
+
+
+class TopicDiff:
+    """The comparison of a journal's rows with all records of its topics. Close it after use.
 
     Args:
         start: the position from which events belong in the topics.
@@ -62,284 +96,253 @@ def compare_with_topics(
         cursors: the current cursors; none if they are lost.
         if_unknown: the decision for events that have no record, but may have been published.
 
-    Raises:
-        BridgeError: the database or the brokers cannot be read.
-        OperatorError: the topics need a cut-over, the database may predate `start`, or the
-            journal was flushed and no dump was loaded.
-    """
-    journal, skips_unknown = context.journal, if_unknown != "publish"
-    topics = read_topic_state(context, start, cursors)
-    with ExitStack() as files:
-        index = files.enter_context(_index_records(context, topics, skips_unknown))
-        trigger = trigger_history(
-            context, start, topics, cursors, by_payload=by_number, keeps_uncertain=skips_unknown
-        )
-        numbers = unknown_age = None
-        if journal.is_outbox_from_log:
-            if journal.start == "now":
-                unknown_age = files.enter_context(RowsOfUnknownAge(context))
-            numbers = files.enter_context(EventNumbers(context))
-            numbers.add_published(topics.facts)
-        if topics.cut_over is not None:
-            index.add_event_ids(_connector_events(topics.cut_over, topics.facts))
-        elif not cursors and (topic := index.connector_topic()):
-            raise needs_cut_over(context, f"topic {topic} holds records of Debezium")
-        row_filter = MissingRecordFilter(
-            index,
-            context.names,
-            topics.ledger,
-            by_number=by_number,
-            matched_up_to=trigger.matched_up_to,
-            id_column=id_column(context),
-            renumbered=numbers,
-            zone=journal.effective_layout.timezone,
-        )
-        found = DiffReport(report)
-        diff = TopicDiff(
-            topics, trigger, row_filter, found, context, index, numbers, unknown_age, skips_unknown
-        )
-        diff.compare(start)
-        files.pop_all()
-        return diff
-
-
-def _index_records(context: JournalContext, topics: TopicState, skips_unknown: bool) -> TopicIndex:
-    _log.info("reading_topics", records=sum(end - at for at, end in topics.spans.values()))
-    source = context.source if topics.cut_over else None
-    settings, id_header = context.brokers.settings, RowOrder(context).id_header
-    records = read_records(
-        settings, topics.spans, parts=True, rising_header=id_header, source=source
-    )
-    return TopicIndex(records, unknown_is_same=skips_unknown)
-
-
-def _connector_events(
-    cut_over: CutOver, topics: Mapping[str, TopicFacts]
-) -> Iterator[tuple[str, int]]:
-    """Yield their topics and ids, as a restore may reuse numbers. A recreated topic lacks them."""
-    same = {
-        name
-        for name, (topic_id, _) in cut_over.topics.items()
-        if name in topics and topics[name].topic_id == topic_id
-    }
-    for event in cut_over.events():
-        if event.topic in same and event.event_id is not None:
-            yield event.topic, event.event_id
-
-
-def _events(row: JournalRow, topics: Iterable[str]) -> Iterator[tuple[str, bytes, int]]:
-    pid = persistence_id_bytes(row.persistence_id)
-    return ((topic, pid, row.sequence_nr) for topic in topics)
-
-
-class _ComparedRow(NamedTuple):
-    """A row, and the records that it lacks.
-
-    Attributes:
-        time_ms: None if the row only has the time at which it was read.
-        is_uncertain: it may or may not be an event of the trigger's earlier installation.
-    """
-
-    row: JournalRow
-    is_backfill: bool
-    time_ms: int | None
-    order: OrderFacts
-    missing: MissingRecords
-    is_uncertain: bool
-
-
-@dataclass
-class TopicDiff:
-    """The comparison of a journal's rows with an index of its topics.
-
     Attributes:
         row_filter: passes the records that the topics lack.
         findings: the differences.
         matched: the number of records whose events the journal holds.
         losses: those that were recorded before.
+
+    Raises:
+        BridgeError: the database or the brokers cannot be read.
+        OperatorError: the topics need a cut-over, the database may predate `start`, or the
+            journal was flushed and no dump was loaded.
     """
 
-    topics: TopicState
-    trigger: TriggerHistory
-    row_filter: MissingRecordFilter
-    findings: DiffReport
-    _context: JournalContext
-    _index: TopicIndex
-    _numbers: EventNumbers | None
-    _unknown_age: RowsOfUnknownAge | None
-    _skips_unknown: bool
-    matched: int = 0
-    losses: Losses = field(default_factory=dict)
+    def __init__(
+        self,
+        context: JournalContext,
+        start: StartPoint,
+        *,
+        by_number: bool,
+        report: TextIO | None,
+        cursors: Sequence[Cursor] = (),
+        if_unknown: IfUnknown | None = None,
+    ) -> None:
+        self._context = context
+        self._skips_unknown = if_unknown != "publish"
+        self._by_event_id = context.journal.is_outbox_from_log
+        self._row_order = RowOrder(context)
+        self.findings = DiffReport(report)
+        self.topics = read_topic_state(context, start, cursors)
+        self.trigger = trigger_history(
+            context,
+            start,
+            self.topics,
+            cursors,
+            by_payload=by_number,
+            keeps_uncertain=self._skips_unknown,
+        )
+        with ExitStack() as on_failure:
+            self._index = index = on_failure.enter_context(Index())
+            loader = IndexLoader(context, index)
+            self._add_records(loader, has_cursors=bool(cursors))
+            self._has_connector = index.has("records", _IS_CONNECTORS)
+            entries = RowEntries(
+                context,
+                loader,
+                self.topics.ledger,
+                self.trigger,
+                by_number=by_number,
+                has_connector=self._has_connector,
+            )
+            with start.refusing_unproven():
+                entries.add_journal(index, start.cursor)
+            self._compare(start)
+            on_failure.pop_all()
+        self.row_filter = UnpublishedFilter(
+            index, context.names, self.topics.ledger, entries.entry_of, self._match
+        )
 
     def deletes_rows(self) -> bool:
         """Return whether the application deletes rows, as far as the topics show.
 
         An outbox table is assumed to. A journal that only lacks its newest events was restored.
         """
-        if self._numbers is not None or self._index.has_deleted():
+        if self._by_event_id or self._index.has("records", _HAS_DELETED):
             return True
         return self.findings.count(Difference.LOST) > 0 and not self.matched
 
     def has_records(self) -> bool:
         """Return whether the topics hold any record of a relay."""
-        return self._index.has_records()
+        return self._index.has("records", IN_TOPIC)
 
-    def lost(self) -> Iterator[LostRecord]:
-        """Return the records whose events the journal has lost, by entity and sequence number."""
-        return self._index.lost()
+    def lost(self) -> Iterator[RecordEntry]:
+        """Return the `lost_records`."""
+        return lost_records(self._index)
 
     def close(self) -> None:
-        """Delete the temporary indexes."""
-        for index in (self._index, self._numbers, self._unknown_age):
-            if index is not None:
-                index.close()
+        """Delete the temporary index."""
+        self._index.close()
 
-    def compare(self, start: StartPoint) -> None:
-        """Read the journal, and fill in `findings`, `matched` and `losses`."""
-        with start.refusing_unproven():
-            self._read_journal(start.cursor)
-        self.matched = self._index.matched()
+    def _add_records(self, loader: IndexLoader, *, has_cursors: bool) -> None:
+        context, index, topics = self._context, self._index, self.topics
+        _log.info("reading_topics", records=sum(end - at for at, end in topics.spans.values()))
+        rising_header = self._row_order.id_header if context.names.compacted else None
+        loader.add_topics(
+            topics.spans, topics.cut_over, with_ids=self._by_event_id, rising_header=rising_header
+        )
+        if self._by_event_id:
+            loader.add_dead_letters()
+            if context.journal.start == "now":
+                add_rows_of_unknown_age(context, index)
+        if topics.cut_over is not None:
+            events = _connector_events(topics.cut_over, topics.facts)
+            entries = ((*event, int(Origin.FOREIGN)) for event in events)
+            index.add("records", "topic, event_id, origin", entries)
+        elif not has_cursors and (record := index.first_record(_IS_CONNECTORS)):
+            raise needs_cut_over(context, f"topic {record.topic} holds records of Debezium")
+
+    def _match(self, index: Index) -> None:
+        match_by_number(index, unknown_is_same=self._skips_unknown)
+        if self._by_event_id and index.has("rows", f"NOT {IS_PRESENT}"):  # they have new numbers
+            match_by_event_id(index, Scope.PUBLISHED)
+        if self._has_connector:
+            index.sort("records", "event_id, topic")
+            index.execute(_LEAVE_TO_CONNECTOR)
+
+    def _compare(self, start: StartPoint) -> None:
+        index = self._index
+        self._match(index)
+        self._leave_to_log()
+        mark_taken(index)
+        self.matched = index.count("records", f"{IN_TOPIC} AND state = {RecordState.TAKEN:d}")
         if start.unproven and not self.matched:
             raise start.refusal("none of its events after that position is in the topics")
-        if self._numbers is None:  # else a lost row looks like one that the application has deleted
+
+        # The relay keeps a parked event parked, so it is no difference.
+        is_parked = f"state = {RowState.PENDING:d}"
+        index.note(Origin.CONFIRMED, (r.event for r in index.rows(f"{is_parked} AND {IS_PRESENT}")))
+        index.execute(f"DELETE FROM rows WHERE {is_parked}")
+
+        self._skip_superseded()
+        for _, entries in groupby(
+            index.rows(f"{_NEEDS_VERDICT} ORDER BY rowid"), lambda row: row.rank
+        ):
+            self._report(list(entries))
+        if not self._by_event_id:  # else a lost row looks like one that the application has deleted
             self._find_lost()
         self._require_dump_after_flush(start.cursor)
         self.losses = known_losses(self._context, self.topics.ledger)
 
-    def _read_journal(self, start: Cursor) -> None:
-        if self._numbers is not None:
-            rows = rows_from(self._context, start)
-            self._numbers.add_rows(row for row, is_backfill in rows if not is_backfill)
-        keeps_numbers = self._numbers is None and not self.trigger.is_renumbered
-        with SupersededEvents(
-            self._context, keeps_numbers=keeps_numbers, trusts_table=not self._skips_unknown
-        ) as superseded:
-            if self._context.names.compacted:
-                self._find_superseded(start, superseded)
-            for compared in self._compared_rows(start):
-                self._report(compared, superseded)
-
-    def _find_superseded(self, start: Cursor, superseded: SupersededEvents) -> None:
-        names = self._context.names
-        for row, _, time_ms, order, missing, _ in self._compared_rows(start):
-            for topic in filter(names.is_compacted, names.of_tags(row.tags)):
-                counts_as_published = topic in missing.unknown and self._skips_unknown
-                has_record = topic not in missing.topics or counts_as_published
-                record_nr = self.row_filter.published_number(row, topic, time_ms)
-                superseded.add(
-                    topic, row, time_ms, order, has_record=has_record, record_nr=record_nr
-                )
-        superseded.decide(self._index, self.topics.placement, self.topics.retention)
-
-    def _compared_rows(self, start: Cursor) -> Iterator[_ComparedRow]:
-        """Yield the rows that are neither parked nor discarded."""
-        renumbering, row_order = self.trigger.renumbering, RowOrder(self._context)
-        for stored, is_backfill in rows_from(self._context, start):
-            row = renumbered(stored, renumbering) if renumbering else stored
-            time_ms = row.timestamp_ms if self._is_timed(is_backfill=is_backfill) else None
-            is_logged = self._is_logged_too(row, time_ms) if is_backfill else Answer.NO
-            if is_logged is Answer.YES:
-                self._index.confirm(_events(row, self._context.names.of_tags(row.tags)))
-                continue
-            missing = self._missing(row, time_ms)
-            if is_logged is Answer.UNKNOWN:
-                missing = missing._replace(unknown=missing.topics)
-            if not (self.row_filter.is_parked(row) or self.row_filter.was_discarded(row)):
-                order = row_order.of_row(stored, is_backfill=is_backfill)
-                is_uncertain = stored.sequence_nr in self.trigger.uncertain
-                yield _ComparedRow(row, is_backfill, time_ms, order, missing, is_uncertain)
-
-    def _is_timed(self, *, is_backfill: bool) -> bool:
-        """Return whether a row has the time that its record has, and not that of the read."""
-        journal = self._context.journal
-        if journal.effective_layout.timestamp is not None:
-            return True
-        # An event of the log has the time of its commit. A copy has that of its insert, unless a
-        # later installation has made it.
-        has_copy = journal.install == "outbox" and not self.trigger.is_renumbered
-        return (has_copy or self._numbers is not None) and not is_backfill
-
-    def _is_logged_too(self, row: JournalRow, time_ms: int | None) -> Answer:
-        """Return whether a row of the backfill is also read from the log.
+    def _leave_to_log(self) -> None:
+        """Find the rows of the backfill that are also read from the log.
 
         `bridge init` leaves out the rows that the log has, but finds them by their payloads. So a
         row that was rewritten since its insert is in both.
         """
-        if self._numbers is None:
-            return Answer.NO
-        pid, facts = persistence_id_bytes(row.persistence_id), self._numbers.facts_of(row, time_ms)
-        logged = self._numbers.match_logged(pid, facts)
-        return logged.answer if logged.is_rewritten else Answer.NO
+        index = self._index
+        has_both = index.has("rows", "is_backfill") and index.has("rows", "NOT is_backfill")
+        if not (self._by_event_id and has_both):
+            return
+        index.execute(_ADD_LOGGED)
+        for row, (record, pairing) in likeliest_candidates(index, Scope.LOGGED, "is_backfill"):
+            if pairing is Pairing.REWRITTEN:
+                index.note(Origin.CONFIRMED, [row.event])
+                index.execute("DELETE FROM rows WHERE rowid = ?", row.rowid)
+            elif (
+                is_rewritten(row.id_facts, record.facts(None))
+                and not Pairing(row.pairing).is_present
+            ):
+                index.update(row, pairing=Pairing.UNKNOWN)
 
-    def _missing(self, row: JournalRow, time_ms: int | None) -> MissingRecords:
-        """Look a row up, and make sure that the filter finds the same records when it publishes."""
-        missing = self.row_filter.missing(row, is_timed=time_ms is not None)
-        if time_ms is None or missing.rewritten:
-            topics = self._context.names.of_tags(row.tags)
-            self._index.confirm(_events(row, (t for t in topics if t not in missing.topics)))
-        return missing
+    def _skip_superseded(self) -> None:
+        """Note the events that a compacted topic must not get, and the keys in doubt."""
+        index, names = self._index, self._context.names
+        if not names.compacted:
+            return
+        keys = CompactedKeys(
+            index,
+            keeps_numbers=not (self._by_event_id or self.trigger.is_renumbered),
+            may_have_state=self._may_have_state,
+            follows_number=self._follows_number,
+            unknown_is_same=self._skips_unknown,
+        )
+        topics = [topic for (topic,) in index.select("SELECT DISTINCT topic FROM rows")]
+        for topic in filter(names.is_compacted, topics):
+            for row, is_newer, is_listed_later in keys.unrecorded(topic):
+                is_doubtful = is_newer is Answer.UNKNOWN
+                if is_doubtful:
+                    index.update(row, is_doubtful=True)
+                is_trusted = is_doubtful and is_listed_later and not self._skips_unknown
+                if is_newer is not Answer.YES and not is_trusted:
+                    index.note(Origin.SKIPPED, [row.event])
 
-    def _report(self, compared: _ComparedRow, superseded: SupersededEvents) -> None:
+    def _may_have_state(self, topic: str, pid: bytes) -> bool:
+        key = self.topics.placement.key(topic, pid)
+        has_foreign = self._index.has_key(topic, key, Origin.FOREIGN)
+        return has_foreign or bool(self.topics.retention.suspects(topic, pid, None, None))
+
+    def _follows_number(self, row: RowEntry, sequence_nr: int) -> bool:
+        """Return whether the log or the trigger puts a row after a published event."""
+        if self._context.journal.capabilities.reads_log:
+            return not row.predates_init
+        return is_later(row.order, self._row_order.of_number(sequence_nr, None)) is Answer.YES
+
+    def _report(self, entries: Iterable[RowEntry]) -> None:
         """Report a row under one kind of difference for each of its topics."""
-        row, missing = compared.row, compared.missing
-        pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
-        all_topics = self._context.names.of_tags(row.tags)
-        kinds: defaultdict[Difference, list[str]] = defaultdict(list)
-        for topic in all_topics:
-            if compared.is_uncertain or topic in missing.unknown:
-                kinds[Difference.UNKNOWN_ID].append(topic)
-            elif superseded.is_doubtful(topic, pid, number):
-                kinds[Difference.UNKNOWN_ORDER].append(topic)
-            elif topic in missing.rewritten:
-                kinds[Difference.REWRITTEN].append(topic)
-            elif topic in missing.topics:
-                kinds[self._kind_of_missing(compared, topic)].append(topic)
+        kinds = defaultdict[Difference, list[RowEntry]](list)
+        for row in entries:
+            if kind := self._difference(row):
+                kinds[kind].append(row)
         if Difference.REPLACED in kinds:  # it is published once, to all the topics that lack it
             kinds.pop(Difference.MISSING, None)
-        for kind, topics in kinds.items():
-            self.findings.add_row(row, topics, kind)
+        for kind, rows in kinds.items():
+            self.findings.add_row(rows, kind)
             if kind.is_unknown and self._skips_unknown:
-                self._index.skip(_events(row, topics))
+                self._index.note(Origin.SKIPPED, [row.event for row in rows])
 
-    def _kind_of_missing(self, compared: _ComparedRow, topic: str) -> Difference:
-        row = compared.row
-        if compared.is_backfill and self._has_unknown_age(row):
-            return Difference.UNKNOWN_AGE
-        if topic in compared.missing.others:
-            return Difference.REPLACED
-        pid = persistence_id_bytes(row.persistence_id)
-        if self._may_have_expired(topic, pid, row.sequence_nr, compared.time_ms):
-            return Difference.UNKNOWN
-        return Difference.MISSING
+    def _difference(self, row: RowEntry) -> Difference | None:
+        match verdict_of(self._evidence(row)):
+            case EventVerdict.PRESENT:
+                return Difference.REWRITTEN
+            case EventVerdict.SUPERSEDED:
+                return None
+            case EventVerdict.UNKNOWN_ID:
+                return Difference.UNKNOWN_ID
+            case EventVerdict.UNKNOWN_ORDER:
+                return Difference.UNKNOWN_ORDER
+            case _ if row.is_backfill and self._has_unknown_age(row):
+                return Difference.UNKNOWN_AGE
+            case _ if row.pairing == Pairing.OTHER:
+                return Difference.REPLACED
+            case verdict:
+                return Difference.UNKNOWN if verdict is EventVerdict.EXPIRED else Difference.MISSING
 
-    def _has_unknown_age(self, row: JournalRow) -> bool:
-        if self._numbers is None or self._unknown_age is None:
-            return False
-        event_id = self._numbers.id_facts_of(row).id
-        return self._unknown_age.has(persistence_id_bytes(row.persistence_id), event_id)
+    def _evidence(self, row: RowEntry) -> TopicEvidence:
+        index, retention = self._index, self.topics.retention
+        is_skipped = index.is_known(row.event, Origin.SKIPPED)
+        if row.is_uncertain or (row.pairing == Pairing.UNKNOWN and not is_skipped):
+            return TopicEvidence(has_record=Answer.UNKNOWN)
+        if Pairing(row.pairing).is_present:
+            return TopicEvidence(has_record=Answer.YES)
 
-    def _may_have_expired(self, topic: str, pid: bytes, number: int, time_ms: int | None) -> bool:
-        if not self.topics.retention.deleted:
-            return False
         # A row whose record has expired gets a new number, which says nothing about its age.
-        is_ordered = not self.trigger.is_renumbered
-        earlier_in = self._index.partition_of_earlier(pid, topic, number) if is_ordered else None
-        return bool(self.topics.retention.suspects(topic, pid, earlier_in, time_ms))
+        is_ordered = bool(retention.deleted) and not self.trigger.is_renumbered
+        earlier_in = index.partition_of_earlier(row.event) if is_ordered else None
+        return TopicEvidence(
+            is_newer=Answer.UNKNOWN if row.is_doubtful else Answer.of(not is_skipped),
+            may_have_expired=bool(retention.suspects(row.topic, row.pid, earlier_in, row.time_ms)),
+        )
+
+    def _has_unknown_age(self, row: RowEntry) -> bool:
+        condition = f"pid = ? AND event_id IS ? AND origin = {Origin.OLD_ROW:d}"
+        return self._by_event_id and self._index.has("records", condition, row.pid, row.event_id)
 
     def _find_lost(self) -> None:
-        names, renumbering, after = self._context.names, self.trigger.renumbering, None
+        """Report the records that neither a row nor a deletion explains."""
+        names, renumbering = self._context.names, self.trigger.renumbering
         with closing(open_source(self._context, None)) as stored:
             source = RenumberedSource(stored, renumbering) if renumbering else stored
-            while entities := self._index.unexplained(after):
-                rows = (
-                    (row.persistence_id, topic, row.sequence_nr)
+            for entities in unexplained_entities(self._index):
+                # The journal's reader does not return the rows whose copies were purged.
+                events = (
+                    (topic, row.persistence_id, row.sequence_nr)
                     for row in source.rows_of(entities)
                     for topic in names.of_tags(row.tags)
                 )
-                purged = source.purged(entities, with_rows=False)
-                self._index.explain(rows, purged, source.kept_from(entities))
-                after = entities[-1]
-        for record in self._index.lost():
+                explain_by_rows(self._index, events)
+                explain_by_deletions(self._index, source, entities)
+        for record in self.lost():
             self.findings.add_lost(record)
 
     def _require_dump_after_flush(self, start: Cursor) -> None:
@@ -362,3 +365,17 @@ class TopicDiff:
                 AFTER_FLUSH,
                 code="reanchor-refused",
             )
+
+
+def _connector_events(
+    cut_over: CutOver, topics: Mapping[str, TopicFacts]
+) -> Iterator[tuple[str, int]]:
+    """Yield their topics and ids, as a restore may reuse numbers. A recreated topic lacks them."""
+    same = {
+        name
+        for name, (topic_id, _) in cut_over.topics.items()
+        if name in topics and topics[name].topic_id == topic_id
+    }
+    for event in cut_over.events():
+        if event.topic in same and event.event_id is not None:
+            yield event.topic, event.event_id

@@ -7,7 +7,7 @@ from bridge.core.model.rows import persistence_id_bytes
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.heads import ListsEntities
 from bridge.kafka.factory import published_heads
-from bridge.reconcile.temp_database import TempDatabase
+from bridge.reconcile.index import Index
 
 __all__ = ["START_OVER", "require_no_entity_behind"]
 
@@ -17,21 +17,6 @@ START_OVER = (
     "again, without the events that the application has deleted"
 )
 """The hint for a store that does not continue its topics: its events cannot be compared."""
-
-
-class _LastNumbers(TempDatabase):
-    """The highest sequence number of each entity in the store."""
-
-    def __init__(self, store: ListsEntities) -> None:
-        super().__init__("CREATE TABLE last (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq));")
-        numbers = ((persistence_id_bytes(pid), last) for pid, last in store.last_numbers())
-        self._insert("INSERT OR IGNORE INTO last VALUES (?, ?)", numbers)
-
-    def of(self, persistence_id: str) -> int:
-        """Return an entity's number; 0 if the store does not have the entity."""
-        key = (persistence_id_bytes(persistence_id),)
-        [(last,)] = self._rows("SELECT max(seq) FROM last WHERE pid = ?", key)
-        return last or 0
 
 
 def require_no_entity_behind(context: JournalContext) -> None:
@@ -45,16 +30,26 @@ def require_no_entity_behind(context: JournalContext) -> None:
         if not isinstance(health, ListsEntities):
             raise TypeError(f"journal {context.name} has no published heads")
         heads.recall()
-        with _LastNumbers(health) as stored:
-            behind = ((pid, head.last) for pid, head in heads.all() if stored.of(pid) < head.last)
+        with Index() as index:
+            numbers = ((persistence_id_bytes(pid), last) for pid, last in health.last_numbers())
+            index.add("rows", "pid, sequence_nr", numbers)
+            index.sort("rows", "pid, sequence_nr")
+            behind = ((pid, h.last) for pid, h in heads.all() if _last_number(index, pid) < h.last)
             if (first := next(behind, None)) is None:
                 return
             count, (pid, published) = 1 + sum(1 for _ in behind), first
             raise OperatorError(
                 f"journal {context.name}: {count:,} entities are behind their published heads, "
-                f"such as {shortened(repr(pid))}, which ends at {stored.of(pid)} and is published "
-                f"up to {published}: it is not the same history",
+                f"such as {shortened(repr(pid))}, which ends at {_last_number(index, pid)} and is "
+                f"published up to {published}: it is not the same history",
                 "if they were erased on purpose, record their events as deleted (see 'Erased "
                 f"entities' in the manual); {START_OVER}",
                 code="reanchor-refused",
             )
+
+
+def _last_number(index: Index, persistence_id: str) -> int:
+    """Return an entity's highest number; 0 if the store does not have the entity."""
+    query = "SELECT coalesce(max(sequence_nr), 0) FROM rows WHERE pid = ?"
+    [(last,)] = index.select(query, persistence_id_bytes(persistence_id))
+    return int(last)

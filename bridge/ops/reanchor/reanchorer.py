@@ -20,14 +20,13 @@ from bridge.core.relay.reanchoring import require_reanchoring
 from bridge.envelope.lost_events import LostEvent, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
-from bridge.errors import OperatorError
 from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
-from bridge.ops.reanchor.diff import TopicDiff, compare_with_topics
+from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log_loss
 from bridge.ops.reanchor.report import Difference, DiffReport
-from bridge.ops.verify.run import verify
 from bridge.reconcile.verdict import IfUnknown
+from bridge.reconcile.verification.run import verify
 from bridge.relay.clean_up_proof import revoke_proofs
 
 __all__ = ["Reanchorer"]
@@ -140,10 +139,8 @@ class Reanchorer(CursorReset):
                 deletes_rows=self._comparison.deletes_rows(),
                 or_marked=self._or_marked,
             )
-        for kind, (what, hint) in _UNDECIDED.items():
-            if self._if_unknown is None and (count := self.findings.count(kind)):
-                problem = f"journal {self._context.name}: {count} {what}"
-                raise OperatorError(problem, hint, code="reanchor-refused")
+        if self._if_unknown is None:
+            self.findings.require_none(self._context.name, _UNDECIDED, "reanchor-refused")
 
     def run(self) -> None:
         """Publish the missing events. Afterwards relays can start.
@@ -174,7 +171,7 @@ class Reanchorer(CursorReset):
         revoke_proofs(config, name, [stored.cursor for stored in self._context.cursors()])
         self._finish({})  # first, so that no relay waits for a failed comparison
         if self._context.journal.delete_after_ms is not None:
-            verify(config, name, self._context.brokers, write_receipts=True, is_reanchored=True)
+            verify(config, name, self._context.brokers, with_receipts=True, is_reanchored=True)
 
     def close(self) -> None:
         """Delete the temporary index."""
@@ -229,7 +226,8 @@ class Reanchorer(CursorReset):
     def _newly_lost(self) -> Iterator[LostEvent]:
         """Yield the lost events that no earlier re-anchoring has reported."""
         ledger = self._context.ledger()
-        for (pid, number), group in groupby(self._comparison.lost(), key=lambda row: row[:2]):
+        by_event = groupby(self._comparison.lost(), lambda lost: (lost.pid, lost.sequence_nr))
+        for (pid, number), group in by_event:
             event = LostEvent(persistence_id_text(pid), number)
             topics = [record.topic for record in group]
             # Two records in one topic: the number was used again, and that event is lost too.
@@ -243,7 +241,7 @@ class Reanchorer(CursorReset):
                 state.renumber(numbers)
 
     def _compare(self, report: TextIO | None = None) -> TopicDiff:
-        return compare_with_topics(
+        return TopicDiff(
             self._context,
             self._start,
             by_number=self._by_number,

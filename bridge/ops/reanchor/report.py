@@ -1,27 +1,23 @@
 """Counts and examples of the differences between a restored journal and its topics."""
 
 import json
-from collections import Counter
 from collections.abc import Mapping, Sequence
-from enum import Enum
 from typing import TextIO
 
 from bridge.admin.text import columns
 from bridge.core.model.parking import MAX_RUNS, Runs
-from bridge.core.model.rows import JournalRow, persistence_id_text
+from bridge.core.model.rows import persistence_id_text
 from bridge.errors import OperatorError
-from bridge.ops.reanchor.topic_index import LostRecord
+from bridge.reconcile.index import RecordEntry, RowEntry
+from bridge.reconcile.report import Example, Findings, ReportKind
 
 __all__ = ["DiffReport", "Difference"]
-
-EXAMPLES = 10
-"""Events of each kind that are printed."""
 
 MAX_LOST_ENTITIES = 100_000
 """Limit on entities with lost events, because every relay keeps them in memory."""
 
 
-class Difference(Enum):
+class Difference(ReportKind):
     """A kind of difference, with its key in the report and its description."""
 
     MISSING = ("missing", "only in the journal: to be published")
@@ -50,17 +46,13 @@ class Difference(Enum):
         "only in the journal, but they may predate `start: now`: see --if-unknown",
     )
 
-    def __init__(self, key: str, meaning: str) -> None:
-        self.key = key
-        self.meaning = meaning
-
     @property
     def is_unknown(self) -> bool:
         """Whether ``--if-unknown`` decides about these events."""
         return self.key.startswith("unknown")
 
 
-class DiffReport:
+class DiffReport(Findings[Difference]):
     """Collects counts and the first examples of each kind.
 
     Args:
@@ -71,26 +63,25 @@ class DiffReport:
     """
 
     def __init__(self, report: TextIO | None = None) -> None:
+        super().__init__(Difference)
         self.lost: dict[str, Runs] = {}
         self._report = report
-        self._counts: Counter[Difference] = Counter()
-        self._examples: dict[Difference, list[str]] = {kind: [] for kind in Difference}
 
-    def count(self, kind: Difference) -> int:
-        """Return the number of differences of a kind."""
-        return self._counts[kind]
+    def add_row(self, entries: Sequence[RowEntry], kind: Difference) -> None:
+        """Add an event, given its entry for each topic that it differs from."""
+        row, topics = entries[0], [entry.topic for entry in entries]
+        example = Example(
+            ", ".join(topics), None, None, persistence_id_text(row.pid), row.sequence_nr
+        )
+        self._add(kind, example, {"topics": topics})
 
-    def add_row(self, row: JournalRow, topics: Sequence[str], kind: Difference) -> None:
-        """Add an event that differs from these topics."""
-        self._add(kind, row.persistence_id, row.sequence_nr, ", ".join(topics), {"topics": topics})
-
-    def add_lost(self, record: LostRecord) -> None:
+    def add_lost(self, record: RecordEntry) -> None:
         """Add a record whose event is not in the journal. Call it in (entity, number) order.
 
         Raises:
             OperatorError: more than `MAX_LOST_ENTITIES` entities have lost events.
         """
-        pid = persistence_id_text(record.persistence_id)
+        pid = persistence_id_text(record.pid)
         number = record.sequence_nr
         self.lost[pid] = _with(self.lost.get(pid, ()), number)
         if len(self.lost) > MAX_LOST_ENTITIES:
@@ -99,30 +90,19 @@ class DiffReport:
                 "delete the journal's topics and publish it again",
                 code="reanchor-refused",
             )
-        where = f"{record.topic}[{record.partition}]@{record.offset}"
         location = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
-        self._add(Difference.LOST, pid, number, where, location)
+        example = Example(record.topic, record.partition, record.offset, pid, number)
+        self._add(Difference.LOST, example, location)
 
     def lines(self) -> list[str]:
         """Format each kind with its count and first examples; none without a difference."""
-        rows: list[tuple[object, str]] = []
-        for kind in Difference:
-            if count := self._counts[kind]:
-                rows.append((count, kind.meaning))
-                rows += [("", f"  {example}") for example in self._examples[kind]]
-                if count > EXAMPLES:
-                    rows.append(("", f"  … and {count - EXAMPLES} more"))
-        return columns(rows, right=[0])
+        return columns(list(self.table()), right=[0])
 
-    def _add(
-        self, kind: Difference, pid: str, number: int, where: str, location: Mapping[str, object]
-    ) -> None:
-        self._counts[kind] += 1
-        if self._counts[kind] <= EXAMPLES:
-            self._examples[kind].append(f"{pid!r}/{number} in {where}")
+    def _add(self, kind: Difference, example: Example, location: Mapping[str, object]) -> None:
+        self.add(kind, example)
         if self._report is not None:
-            event = {"kind": kind.key, "persistence_id": pid, "sequence_nr": number, **location}
-            self._report.write(json.dumps(event) + "\n")
+            event = {"persistence_id": example.persistence_id, "sequence_nr": example.sequence_nr}
+            self._report.write(json.dumps({"kind": kind.key, **event, **location}) + "\n")
 
 
 def _with(runs: Runs, number: int) -> Runs:

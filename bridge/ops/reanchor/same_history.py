@@ -223,7 +223,8 @@ def require_last_records(context: JournalContext, journal: JournalReader) -> Non
         facts = with_content(numbered_facts(rows[0]), rows[0], time_ms, layout.timezone)
         if is_same_event(facts, record_facts(record)) is not Answer.YES:
             raise _diverged(context, record, "has a different event with that sequence number")
-    if absent:
+    # Any row of an outbox table may have been deleted, and its reader returns none by number.
+    if absent and not context.journal.is_outbox_from_log:
         _require_not_lost(context, absent)
 
 

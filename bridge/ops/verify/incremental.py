@@ -1,7 +1,7 @@
 """Compare the rows and records added since the last round, to find suspicious entities.
 
-This only selects candidates; the comparison of their whole history (:mod:`bridge.ops.verify.run`)
-decides. A false positive costs a read of the entity's partitions, so these rules keep them rare:
+This only selects candidates; `compare` then decides by their whole history. A false positive costs
+a read of the entity's partitions, so these rules keep them rare:
 
 - New rows are those after the previous round's cursor. New records are those above its high
   watermarks. The relay publishes between reading the two, so a record can be below the high
@@ -23,18 +23,21 @@ from cachetools import LRUCache
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback
 from bridge.core.model.rows import EncodedRowKey, RowKey, persistence_id_bytes
-from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.verify.absences import EventInTopic
-from bridge.ops.verify.captured_offsets import CapturedOffsets, open_at_capture
-from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
-from bridge.ops.verify.merge import FoundRecord
-from bridge.ops.verify.report import FindingKind, Report
-from bridge.ops.verify.selected_rows import entity_batches
-from bridge.ops.verify.selection import Selection
-from bridge.ops.verify.spill import Spill
+from bridge.reconcile.deleted_rows import entity_batches
+from bridge.reconcile.index import EventInTopic, Index
 from bridge.reconcile.later_records import read_journal_records
+from bridge.reconcile.topics import TopicRecord
+from bridge.reconcile.verification.captured_offsets import CapturedOffsets, open_at_capture
+from bridge.reconcile.verification.comparison import Comparison, VerifyFinding
+from bridge.reconcile.verification.filling import (
+    SelectedRecords,
+    add_source_rows,
+    drop_incomparable_rows,
+)
+from bridge.reconcile.verification.report import FindingKind, Report, example_of
+from bridge.reconcile.verification.selection import Selection
 
 __all__ = ["Candidates", "IncrementalCheck", "RecentSequenceNumbers"]
 
@@ -88,9 +91,9 @@ class RecentSequenceNumbers:
     """The highest sequence number per topic and entity, for the most recently seen entities."""
 
     def __init__(self, remembered: int = _REMEMBERED) -> None:
-        self._highest = LRUCache[tuple[int, bytes], int](remembered)
+        self._highest = LRUCache[tuple[str, bytes], int](remembered)
 
-    def is_out_of_order(self, topic: int, persistence_id: bytes, sequence_nr: int) -> bool:
+    def is_out_of_order(self, topic: str, persistence_id: bytes, sequence_nr: int) -> bool:
         """Record a sequence number, and return whether a higher one was seen before."""
         key = (topic, persistence_id)
         head = self._highest.get(key, sequence_nr)
@@ -103,10 +106,9 @@ class IncrementalCheck:
 
     def __init__(self, context: JournalContext) -> None:
         self._context = context
-        self._numbers = TopicInterner()
         self._highest = RecentSequenceNumbers()
         self._last: CapturedOffsets | None = None
-        self._ahead = Spill()
+        self._ahead = Index()
         self._purged: set[RowKey] = set()
         self._seen = LRUCache[EncodedRowKey, None](_REMEMBERED)  # the keys of recent records
 
@@ -130,7 +132,7 @@ class IncrementalCheck:
             report: receives the counts, and findings that need no full comparison.
             candidates: receives the entities that need a full comparison.
         """
-        ahead = Spill()
+        ahead = Index()
         try:
             new = [key for key in purged if key not in self._purged] if self._last else []
             captured = self._compare(captured, new, report, candidates, progress, ahead)
@@ -148,55 +150,63 @@ class IncrementalCheck:
         report: Report,
         candidates: Candidates,
         progress: ProgressCallback,
-        ahead: Spill,
+        ahead: Index,
     ) -> CapturedOffsets:
         """Return the capture up to which it has compared, which may be a later one."""
-        config, contents = self._context.config, not report.keys_only
+        context, contents = self._context, not report.keys_only
 
-        def add_records(upto: CapturedOffsets, spans: OffsetRanges) -> Comparison:
-            comparison = Comparison(
-                report, spill, upto, Selection(), self._numbers, ahead.add_record, only_new=True
-            )
+        def add_records(upto: CapturedOffsets, spans: OffsetRanges) -> None:
             new = read_journal_records(
-                self._context, upto.cut_over, spans, progress=progress, parts=contents
+                context, upto.cut_over, spans, progress=progress, parts=contents
             )
-            spill.add_found(self._in_order(comparison.found(new), candidates))
-            return comparison
+            SelectedRecords(report, upto, Selection()).add(index, self._in_order(new, candidates))
 
-        with Spill() as spill:
-            spill.add_found(self._carried_over(captured))
-            comparison, done = add_records(captured, self._spans(captured)), captured
-            captured, source = open_at_capture(self._context, done, contents=contents)
+        with Index() as index:
+            # A topic may have been deleted since.
+            index.add_records(
+                r for r in self._ahead.records("true") if r.topic in captured.partitions
+            )
+            add_records(done := captured, self._spans(captured))
+            captured, source = open_at_capture(context, done, contents=contents)
             with closing(source):
                 if captured is not done:
-                    comparison = add_records(captured, done.above(captured.spans))
-                last = self._last or captured
-                names = self._context.names
-                rows = source.rows_since(last.cursor)
-                spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
-                for key in self._without_record(purged, spill, source, names):
+                    add_records(captured, done.above(captured.spans))
+                add_source_rows(
+                    context, index, report, source.rows_since((self._last or captured).cursor)
+                )
+                drop_incomparable_rows(index, report, captured)
+                for key in self._without_record(purged, index, source):
                     candidates.add(key)
                 outrun = self._outrun_topics(captured)
-                for finding in comparison.findings(source, progress):
-                    if finding.kind is FindingKind.MISSING:
-                        topic = self._numbers.names[finding.entry.topic]
-                        if topic not in outrun:
-                            candidates.add_missing((topic, *finding.entry[1:3]))
+                comparison = Comparison(
+                    report, index, captured, on_ahead=lambda r: ahead.add_records([r])
+                )
+                for finding in comparison.findings(source):
+                    kind, entry = finding.kind, finding.entry
+                    if kind is FindingKind.MISSING and entry.topic not in outrun:
+                        candidates.add_missing(entry.event)
                     if self._is_suspicious(finding):
-                        candidates.add(finding.entry.persistence_id)
-                    elif finding.kind in _COUNTED and self._last is not None:
-                        report.add(finding.kind, comparison.example(finding))
+                        candidates.add(entry.pid)
+                    elif kind in _COUNTED and self._last is not None:
+                        report.add(kind, example_of(entry, finding.detail))
         return captured
 
     def _without_record(
-        self, purged: Sequence[RowKey], spill: Spill, source: VerifySource, names: TopicNames
+        self, purged: Sequence[RowKey], index: Index, source: VerifySource
     ) -> Iterator[bytes]:
         """Yield the entities of purged events that belong in a topic, and were not seen there."""
+        index.sort("records", "pid, sequence_nr")
         keys = ((persistence_id_bytes(pid), number) for pid, number in purged)
-        unseen = {key for key in keys if key not in self._seen and not spill.has_record(*key)}
+        forgotten = (key for key in keys if key not in self._seen)
+        unseen = {
+            key
+            for key in forgotten
+            if not index.has("records", "pid = ? AND sequence_nr = ?", *key)
+        }
         for entities in entity_batches({pid for pid, _ in unseen}):
             for row in source.rows_of(entities):
-                if (row.persistence_id, row.sequence_nr) in unseen and names.of_tags(row.tags):
+                is_unseen = (row.persistence_id, row.sequence_nr) in unseen
+                if is_unseen and self._context.names.of_tags(row.tags):
                     yield row.persistence_id
 
     def _outrun_topics(self, captured: CapturedOffsets) -> set[str]:
@@ -205,13 +215,6 @@ class IncrementalCheck:
         return {
             at[0] for at, (first, _) in captured.spans.items() if first > before.get(at, (0, 0))[1]
         }
-
-    def _carried_over(self, captured: CapturedOffsets) -> Iterator[FoundRecord]:
-        """Return the carried-over records, except those of topics that were deleted since."""
-        names = self._numbers.names
-        return (
-            record for record in self._ahead.found() if names[record.topic] in captured.partitions
-        )
 
     def _spans(self, captured: CapturedOffsets) -> OffsetRanges:
         """Return the offsets added to each partition since the previous round."""
@@ -227,17 +230,18 @@ class IncrementalCheck:
         }
 
     def _in_order(
-        self, records: Iterable[FoundRecord], candidates: Candidates
-    ) -> Iterator[FoundRecord]:
+        self, records: Iterable[TopicRecord], candidates: Candidates
+    ) -> Iterator[TopicRecord]:
         for record in records:
-            pid, number = record.persistence_id, record.sequence_nr
-            self._seen[pid, number] = None
-            if self._highest.is_out_of_order(record.topic, pid, number) and not record.late:
-                candidates.add(pid)
+            pid, number = record.key, record.sequence_nr
+            if pid is not None and number is not None:
+                self._seen[pid, number] = None
+                if self._highest.is_out_of_order(record.topic, pid, number) and not record.late:
+                    candidates.add(pid)
             yield record
 
     def _is_suspicious(self, finding: VerifyFinding) -> bool:
-        kind, entry, _ = finding
+        kind, entry = finding.kind, finding.entry
         if not kind.is_difference:
             return False
         if kind is not FindingKind.UNEXPECTED:
@@ -246,5 +250,5 @@ class IncrementalCheck:
         last = self._last
         return (
             last is not None
-            and last.withheld_as(entry.persistence_id, entry.sequence_nr) is not FindingKind.PARKED
+            and last.withheld_as(entry.pid, entry.sequence_nr) is not FindingKind.PARKED
         )

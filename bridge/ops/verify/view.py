@@ -8,8 +8,8 @@ from typing import Final
 
 from bridge.admin.losses import describe_losses, loss_hint
 from bridge.admin.text import columns
-from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.watch import Round
+from bridge.reconcile.verification.report import FindingKind, Report
 
 __all__ = ["json_lines", "report_text", "text_lines"]
 

@@ -1,9 +1,9 @@
 """`bridge verify --watch`: keep comparing new events and a rotating sample of older ones.
 
 Each round checks everything that is new (:mod:`bridge.ops.verify.incremental`). It then compares
-the whole history (:mod:`bridge.ops.verify.run`) of the suspicious entities and of one sample
-bucket. So the next round finds a difference in new events. Any other difference, such as a row that
-bypassed the triggers, is found within one rotation of the buckets.
+the whole history of the suspicious entities and of one sample bucket. So the next round finds a
+difference in new events. Any other difference, such as a row that bypassed the triggers, is found
+within one rotation of the buckets.
 """
 
 import random
@@ -16,11 +16,11 @@ from bridge.admin.progress import ProgressCallback, no_progress
 from bridge.config import Config
 from bridge.journals.registry import purged_keys
 from bridge.kafka.client.brokers import brokers_of
-from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.incremental import Candidates, IncrementalCheck
-from bridge.ops.verify.report import Report, ReportedFindings
-from bridge.ops.verify.run import compare
-from bridge.ops.verify.selection import bucket_count
+from bridge.reconcile.verification.captured_offsets import capture_offsets
+from bridge.reconcile.verification.report import Report, ReportedFindings
+from bridge.reconcile.verification.run import compare
+from bridge.reconcile.verification.selection import bucket_count
 
 __all__ = ["Round", "VerifyWatcher"]
 

@@ -19,14 +19,22 @@ from bridge.projections.hints import command
 from bridge.projections.stores import catalog
 from bridge.projections.stores.tables import ProjectionTables, matching
 
-__all__ = ["Findings", "TableCheck", "accept", "listed", "mismatch", "offsets_are_gone", "rebuild"]
+__all__ = [
+    "TableCheck",
+    "TableFindings",
+    "accept",
+    "listed",
+    "mismatch",
+    "offsets_are_gone",
+    "rebuild",
+]
 
 Occasion: TypeAlias = Literal["start", "check", "after batch", "accept"]
 
 _MAX_NAMED: Final = 10
 
 
-class Findings(NamedTuple):
+class TableFindings(NamedTuple):
     """The state of a projection whose tables match its offsets.
 
     Attributes:
@@ -61,7 +69,7 @@ class TableCheck:
         rows = await self._connection.execute(select(self._written).where(*self._is_own))
         return {row.table_name: row for row in rows}
 
-    async def run(self, occasion: Occasion | None) -> Findings | None:
+    async def run(self, occasion: Occasion | None) -> TableFindings | None:
         """Bring the record up to date; at READ COMMITTED.
 
         Args:
@@ -98,7 +106,7 @@ class TableCheck:
             else:
                 has_rows |= await self._judge(changed, occasion)
             records = await self.records()
-        return Findings(records, has_rows, bool(lost) and (progress or 0) < lost)
+        return TableFindings(records, has_rows, bool(lost) and (progress or 0) < lost)
 
     async def _start_afresh(
         self, records: Mapping[str, Row[Any]], has_rows: Mapping[str, bool], occasion: Occasion

@@ -22,9 +22,9 @@ from bridge.projections.stores.database import ReadModelDatabase
 from bridge.projections.stores.handler_code import HandlerCode, running_handler
 from bridge.projections.stores.repeats import RepeatBatchError
 from bridge.projections.stores.table_checks import (
-    Findings,
     Occasion,
     TableCheck,
+    TableFindings,
     accept,
     listed,
     mismatch,
@@ -57,7 +57,9 @@ class _State:
         found_empty: the tables that had no rows when it came to them again.
     """
 
-    findings: Findings = field(default_factory=lambda: Findings({}, {}, applies_again=False))
+    findings: TableFindings = field(
+        default_factory=lambda: TableFindings({}, {}, applies_again=False)
+    )
     schemas: Collection[str] | None = None
     found_empty: set[str] = field(default_factory=set)
     next_check_s: float = 0.0

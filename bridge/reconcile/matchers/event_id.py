@@ -31,7 +31,7 @@ _IS_RELAYED = f"origin IN ({Origin.TOPIC:d}, {Origin.LATER:d})"
 class Scope(Enum):
     """The events among which a row is looked for, as a condition in SQL."""
 
-    NUMBERED = f"origin NOT IN ({Origin.FOREIGN:d}, {Origin.SKIPPED:d}, {Origin.CONFIRMED:d})"
+    NUMBERED = f"origin <= {Origin.CUT_OVER:d} AND origin <> {Origin.FOREIGN:d}"
     """All that have a sequence number."""
     PUBLISHED = f"(origin = {Origin.DEAD_LETTER:d} OR ({_IS_RELAYED} AND {_IN_OWN_TOPIC}))"
     """The records in the row's own topic, and the parked events."""

@@ -7,9 +7,9 @@ from sqlalchemy import text
 
 from bridge.config import load_config
 from bridge.ops.cut_over.command import CutOverCommand
-from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.watch import VerifyWatcher
 from bridge.reconcile import retention
+from bridge.reconcile.verification.report import FindingKind
 from tests.integration.purging import purge_all
 from tests.ops.cut_over.outbox import Event, Outbox
 

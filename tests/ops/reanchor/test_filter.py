@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -11,13 +12,22 @@ from hypothesis import strategies as st
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.digest import row_digests
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.shared.verify.digests import record_content
-from bridge.ops.reanchor.filter import MissingRecordFilter
+from bridge.ops.reanchor.diff import lost_records
 from bridge.ops.reanchor.report import Difference, DiffReport
-from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.reconcile.deleted_rows import (
+    explain_by_deletions,
+    explain_by_rows,
+    unexplained_entities,
+)
+from bridge.reconcile.index import Index, Pairing, RowEntry
+from bridge.reconcile.loading import add_topic_records
+from bridge.reconcile.matchers.number import mark_taken, match_by_number
+from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.topics import TopicRecord
 from tests.envelope.rows import facts, row
 
@@ -42,20 +52,37 @@ def _published(rows: Iterable[JournalRow]) -> Iterator[TopicRecord]:
         )
 
 
+def _entry(event, rank=0, topic="shop.a"):
+    payload, event_type = row_digests(event)
+    content = {"payload": payload, "event_type": event_type, "time_ms": event.timestamp_ms}
+    return RowEntry(topic, event.persistence_id.encode(), event.sequence_nr, rank=rank, **content)
+
+
+def _match(index):
+    match_by_number(index)
+    mark_taken(index)
+
+
+def _pairing(index, entry):
+    index.execute("DELETE FROM rows")
+    index.add_rows([entry])
+    _match(index)
+    return index.first_row("true").pairing
+
+
+def _deletions(purged=(), kept=()):
+    return SimpleNamespace(purged=lambda *_, **__: purged, kept_from=lambda _: kept)
+
+
 @contextmanager
-def _filter(
-    published: Iterable[JournalRow], ledger: ParkedLedger | None = None, *, by_number: bool = False
-) -> Iterator[tuple[MissingRecordFilter, TopicIndex]]:
-    with TopicIndex(_published(published)) as index:
-        yield (
-            MissingRecordFilter(index, _NAMES, ledger or ParkedLedger(), by_number=by_number),
-            index,
-        )
+def _filter(published, ledger=None, *, by_number=False):
+    with Index() as index:
+        add_topic_records(index, _published(published))
+        comparison = () if by_number else (_entry, _match)
+        yield UnpublishedFilter(index, _NAMES, ledger or ParkedLedger(), *comparison), index
 
 
-def _sent(
-    row_filter: MissingRecordFilter, rows: Iterable[JournalRow]
-) -> list[tuple[str, str, bool]]:
+def _sent(row_filter: UnpublishedFilter, rows: Iterable[JournalRow]) -> list[tuple[str, str, bool]]:
     """Return the topic, event and late marker of each record that passes the filter."""
     found = []
     for encoded in row_filter.filter_rows(_encode(rows)):
@@ -101,7 +128,7 @@ def test_afterwards_each_event_of_the_journal_is_in_each_of_its_topics_once(
         heads[key] = max(heads[key], record.sequence_nr or 0)
     with _filter(published) as (row_filter, index):
         sent = _sent(row_filter, journal)
-        lost = {(r.persistence_id, r.sequence_nr) for r in index.lost()}
+        lost = {(r.pid, r.sequence_nr) for r in lost_records(index)}
     assert len(sent) == len(wanted - before.keys())
     behind = set()
     for topic, event, _ in sent:
@@ -123,8 +150,8 @@ def test_discarded_events_stay_discarded_and_parked_ones_are_left_to_the_relay()
     ledger = ParkedLedger({"p": waiting}, discarded={("p", 1): _REQUEST})
     with _filter([], ledger) as (row_filter, _):
         assert _sent(row_filter, [row("p", 1), row("p", 2)]) == [("shop.a", "p/2", False)]
-        assert row_filter.is_parked(row("p", 2))
-        assert not row_filter.is_parked(row("p", 3))
+    assert ledger.is_parked("p", 2)
+    assert not ledger.is_parked("p", 3)
 
 
 def test_the_sequence_number_of_a_discarded_and_lost_event_may_be_reused() -> None:
@@ -150,40 +177,40 @@ def test_a_redacted_row_is_still_its_records_event():
     redacted = row("p", 1, payload=b"redacted")
     with _filter([row("p", 1)]) as (row_filter, index):
         assert _sent(row_filter, [redacted]) == []
-        assert row_filter.missing(redacted).rewritten == ("shop.a",)
-        assert list(index.lost()) == []
+        assert _pairing(index, _entry(redacted)) == Pairing.REWRITTEN
+        assert list(lost_records(index)) == []
 
 
 def test_without_a_time_a_row_with_another_payload_is_unknown():
-    with _filter([row("p", 1)]) as (row_filter, _):
-        missing = row_filter.missing(row("p", 1, payload=b"redacted"), is_timed=False)
-    assert missing.topics == missing.unknown == ("shop.a",)
+    redacted = _entry(row("p", 1, payload=b"redacted"))._replace(time_ms=None)
+    with _filter([row("p", 1)]) as (_, index):
+        assert _pairing(index, redacted) == Pairing.UNKNOWN
 
 
 def test_records_of_events_that_the_application_deleted_are_not_lost() -> None:
     with _filter([row("p", 1), row("p", 2), row("q", 1)]) as (_, index):
-        assert index.unexplained(None) == [b"p", b"q"]
-        assert index.unexplained(b"p") == [b"q"]
-        index.explain([], [(b"q", 1, 3)], [(b"p", 2)])
-        lost = [(r.persistence_id, r.sequence_nr) for r in index.lost()]
+        assert list(unexplained_entities(index)) == [[b"p", b"q"]]
+        explain_by_deletions(index, _deletions([(b"q", 1, 3)], [(b"p", 2)]), [b"p", b"q"])
+        lost = [(r.pid, r.sequence_nr) for r in lost_records(index)]
     assert lost == [(b"p", 2)]
 
 
 def test_records_of_events_that_the_journal_keeps_elsewhere_are_not_lost() -> None:
     """The journal's reader no longer returns purged outbox copies."""
-    with _filter([row("p", 1), row("p", 2)]) as (row_filter, index):
-        row_filter.missing(_other(2))
-        assert index.unexplained(None) == [b"p"]
-        index.explain([(b"p", "shop.a", 1), (b"p", "shop.a", 2)], [], [])
-        assert [r.sequence_nr for r in index.lost()] == [2]
+    with _filter([row("p", 1), row("p", 2)]) as (_, index):
+        assert _pairing(index, _entry(_other(2))) == Pairing.OTHER
+        assert list(unexplained_entities(index)) == [[b"p"]]
+        explain_by_rows(index, [("shop.a", b"p", 1), ("shop.a", b"p", 2)])
+        assert [r.sequence_nr for r in lost_records(index)] == [2]
 
 
 def test_findings_name_the_first_of_each_kind_and_keep_the_numbers_as_runs() -> None:
     findings = DiffReport()
-    with _filter([row("p", n) for n in (*range(1, 20), 30)]) as (row_filter, index):
-        findings.add_row(_other(), row_filter.missing(_other()).others, Difference.REPLACED)
-        findings.add_row(row("new", 1), ["shop.a"], Difference.MISSING)
-        for record in index.lost():
+    with _filter([row("p", n) for n in (*range(1, 20), 30)]) as (_, index):
+        assert _pairing(index, _entry(_other())) == Pairing.OTHER
+        findings.add_row([_entry(_other())], Difference.REPLACED)
+        findings.add_row([_entry(row("new", 1))], Difference.MISSING)
+        for record in lost_records(index):
             findings.add_lost(record)
     assert findings.lost == {"p": ((1, 19), (30, 30))}
     assert [findings.count(kind) for kind in Difference] == [1, 1, 20, 0, 0, 0, 0, 0]

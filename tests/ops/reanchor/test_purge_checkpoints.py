@@ -6,12 +6,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from bridge.admin import cursor_reset
 from bridge.admin.context import JournalContext
 from bridge.admin.fenced_commit import CursorUpdate
 from bridge.config import Config, load_config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import OperatorError
-from bridge.ops.reanchor import reanchorer, reset, same_history
+from bridge.ops.reanchor import reanchorer, same_history
 from bridge.ops.reanchor.reinstallation import TriggerHistory
 from bridge.ops.reanchor.report import DiffReport
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
@@ -62,14 +63,14 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
         row_filter=None,
     )
     topics = SimpleNamespace(facts=lambda _: {})
-    for module in (reset, same_history):
+    for module in (cursor_reset, same_history):
         monkeypatch.setattr(module, "brokers_of", lambda _: SimpleNamespace(topics=topics))
         monkeypatch.setattr(module, "commit_fenced", commit)
     monkeypatch.setattr(JournalContext, "require_no_running_relays", lambda _: None)
     monkeypatch.setattr(JournalContext, "cursors", lambda _: [SimpleNamespace(cursor=cursor)])
     monkeypatch.setattr(same_history, "require_last_records", lambda *_: None)
-    monkeypatch.setattr(reset, "ensure_internal_topics", lambda *_: None)
-    monkeypatch.setattr(reanchorer, "compare_with_topics", lambda *_, **__: comparison)
+    monkeypatch.setattr(cursor_reset, "ensure_internal_topics", lambda *_: None)
+    monkeypatch.setattr(reanchorer, "TopicDiff", lambda *_, **__: comparison)
     monkeypatch.setattr(reanchorer.Reanchorer, "_publish", lambda *_: None)
     return committed
 

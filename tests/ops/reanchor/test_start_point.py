@@ -15,9 +15,9 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.client.brokers import Brokers
-from bridge.ops.reanchor import diff as comparison
-from bridge.ops.reanchor.diff import compare_with_topics
+from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.report import Difference
+from bridge.reconcile import loading
 from bridge.reconcile.topics import TopicRecord
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
@@ -111,14 +111,14 @@ def test_after_start_now_a_database_from_before_that_moment_is_refused(
     subject.close()
     subject.restore_copy()
     monkeypatch.setattr(JournalContext, "offset_ranges", lambda *_: {})
-    monkeypatch.setattr(comparison, "read_records", lambda *_, **__: published)
+    monkeypatch.setattr(loading, "read_records", lambda *_, **__: published)
     monkeypatch.setattr(JournalContext, "ledger", lambda *_: ParkedLedger())
     brokers = cast("Brokers", SimpleNamespace(topics=_Topics(), settings=None))
 
     def compare() -> int:
         found = _find(subject, _cursor(reading), _Topics())
         context = JournalContext(configured(subject, "now"), NAME, brokers)
-        compared = compare_with_topics(context, found, by_number=True, report=None)
+        compared = TopicDiff(context, found, by_number=True, report=None)
         compared.close()
         return compared.findings.count(Difference.MISSING)
 

@@ -7,7 +7,8 @@ from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.envelope.headers import HeaderFactory, ReservedHeaderError
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.verify.digests import record_content
-from bridge.ops.verify.merge import ExpectedRecord, FoundRecord, differing_parts
+from bridge.reconcile.index import RecordEntry, RowEntry
+from bridge.reconcile.verification.differences import differing_parts
 
 __all__ = ["MAX_PAYLOAD", "require_same_content"]
 
@@ -33,8 +34,8 @@ def _differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple
         content = events[key, row.sequence_nr].content
         parts: tuple[str, ...] = ("unknown",)
         if content is not None:
-            record = FoundRecord(0, key, 0, 0, 0, 0, *record_content(row.payload, encoded))
-            parts = differing_parts(ExpectedRecord(0, key, 0, 0, 0, *content), record)
+            record = RecordEntry("", key, 0, 0, 0, 0, *record_content(row.payload, encoded))
+            parts = differing_parts(RowEntry("", key, 0, 0, 0, *content), record)
         found[row.persistence_id, row.sequence_nr] = ", ".join(parts)
     return found
 

@@ -5,9 +5,9 @@ import pytest
 from bridge.cli.entry_point import run
 from bridge.config import load_config
 from bridge.core.model.murmur2 import partition_of
-from bridge.ops.verify.report import FindingKind
-from bridge.ops.verify.run import verify
 from bridge.ops.verify.watch import VerifyWatcher
+from bridge.reconcile.verification.report import FindingKind
+from bridge.reconcile.verification.run import verify
 from tests.integration.purging import purge_all
 from tests.ops.verify.shop import Shop
 
@@ -90,9 +90,10 @@ def test_samples_and_watching_compare_the_table_and_not_the_copy(
         report = watch.round().report
     assert [example.sequence_nr for example in report.examples(FindingKind.CHANGED)] == [2]
     monkeypatch.setattr(
-        "bridge.ops.verify.run.random.randrange", lambda buckets: partition_of(b"a", buckets)
+        "bridge.reconcile.verification.run.random.randrange",
+        lambda buckets: partition_of(b"a", buckets),
     )
-    monkeypatch.setattr("bridge.ops.verify.selected_rows._BLOCK", 1)
+    monkeypatch.setattr("bridge.reconcile.deleted_rows._BLOCK", 1)
     report = verify(config, "orders", sample=1 / 12)
     assert (report.count(FindingKind.CHANGED), report.count(FindingKind.REPEATED_KEY)) == (1, 0)
     purge_all(shop.file)

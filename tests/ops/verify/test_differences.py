@@ -2,7 +2,7 @@
 
 from bridge.cli.entry_point import run
 from bridge.config import load_config
-from bridge.ops.verify.run import verify
+from bridge.reconcile.verification.run import verify
 from tests.ops.verify.shop import Shop, ours
 
 

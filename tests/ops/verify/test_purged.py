@@ -2,10 +2,10 @@
 
 from bridge.admin.context import JournalContext
 from bridge.config import load_config
-from bridge.ops.verify.captured_offsets import capture_offsets
-from bridge.ops.verify.report import FindingKind, Report
-from bridge.ops.verify.run import compare
-from bridge.ops.verify.selection import Selection
+from bridge.reconcile.verification.captured_offsets import capture_offsets
+from bridge.reconcile.verification.report import FindingKind, Report
+from bridge.reconcile.verification.run import compare
+from bridge.reconcile.verification.selection import Selection
 from tests.integration.purging import purge_all
 from tests.ops.verify.shop import Shop, ours
 

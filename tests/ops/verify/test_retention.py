@@ -7,8 +7,8 @@ import pytest
 from bridge.cli.entry_point import run
 from bridge.config import load_config
 from bridge.ops.reanchor.reanchorer import Reanchorer
-from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.watch import VerifyWatcher
+from bridge.reconcile.verification.report import FindingKind
 from tests.kafka.test_contract import read_committed
 from tests.ops.cut_over.outbox import delete_records
 

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from bridge.core.model.murmur2 import partition_of
 from bridge.ops.verify.incremental import Candidates, RecentSequenceNumbers
-from bridge.ops.verify.selection import Selection, bucket_count
+from bridge.reconcile.verification.selection import Selection, bucket_count
 
 counts = st.integers(1, 40)
 

@@ -14,9 +14,10 @@ from bridge.journals.ports.verify import RowState
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.verify import PostgresWalSource
-from bridge.ops.verify import incremental, run
-from bridge.ops.verify.report import FindingKind
+from bridge.ops.verify import incremental
 from bridge.ops.verify.watch import VerifyWatcher
+from bridge.reconcile.verification import run
+from bridge.reconcile.verification.report import FindingKind
 from tests.ops.verify.shop import Shop, ours
 from tests.ops.verify.test_positions import cursor, states
 

@@ -13,8 +13,8 @@ from bridge.cli.entry_point import run
 from bridge.config import load_config
 from bridge.errors import UnavailableError
 from bridge.kafka.factory import kafka_topics, read_parked
-from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.watch import Round, VerifyWatcher
+from bridge.reconcile.verification.report import FindingKind
 from tests.hostile.relays import Bridge, Relay
 from tests.integration.administration import Administrator
 from tests.ops.verify.shop import Shop, ours

@@ -99,7 +99,7 @@ class BinlogSource(MysqlSource):
 
 
 class _IdentifiedRows(MysqlSource):
-    """Rows without sequence numbers, for `bridge.reconcile.numbered_source`, which calls `rows`."""
+    """Rows without sequence numbers, which the reconciler reads only by `rows`."""
 
     def rows(self) -> Iterator[SourceEvent]:
         numbering = numbering_of(self._session, self._table.reader or ("", ""))

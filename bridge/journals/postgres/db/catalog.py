@@ -13,9 +13,9 @@ from bridge.journals.postgres.db.table import COLUMNS_INDEX, JournalTable, Relat
 __all__ = [
     "CatalogRelation",
     "Connection",
-    "Index",
     "PostgresColumn",
     "Schema",
+    "TableIndex",
     "Trigger",
     "columns",
     "has_indirect_writers",
@@ -104,7 +104,7 @@ class Trigger:
 
 
 @dataclass(frozen=True)
-class Index:
+class TableIndex:
     """An index with its key columns in order (expressions left out)."""
 
     name: str
@@ -172,8 +172,8 @@ def has_indirect_writers(conn: Connection, oid: int) -> bool:
     return bool(conn.execute(load("catalog")["indirect_writers"], {"oid": oid}).fetchall())
 
 
-def indexes(conn: Connection, oid: int) -> list[Index]:
-    return query(conn, Index, "indexes", oid=oid)
+def indexes(conn: Connection, oid: int) -> list[TableIndex]:
+    return query(conn, TableIndex, "indexes", oid=oid)
 
 
 def sequence(conn: Connection, table: JournalTable) -> SequenceSettings | None:

@@ -79,7 +79,7 @@ class PostgresWalSource(PostgresSource):
 
 
 class _IdentifiedRows(PostgresSource):
-    """Rows without sequence numbers, for `bridge.reconcile.numbered_source`, which calls `rows`."""
+    """Rows without sequence numbers, which the reconciler reads only by `rows`."""
 
     def rows(self) -> Iterator[SourceEvent]:
         table = self._table

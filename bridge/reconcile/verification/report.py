@@ -1,19 +1,19 @@
 """The findings of a comparison of a journal with its topics."""
 
-from collections import defaultdict
-from dataclasses import asdict, dataclass
-from enum import Enum
+from dataclasses import asdict
 from typing import Any, Literal
 
 from bridge.core.model.losses import Losses
+from bridge.reconcile.index import RecordEntry, RowEntry
+from bridge.reconcile.report import Example, Findings, ReportKind, shown_id
 
-__all__ = ["EXAMPLES", "Example", "FindingKind", "Report", "ReportedFindings"]
+__all__ = ["NO_NUMBER", "FindingKind", "Report", "ReportedFindings", "example_of"]
 
-EXAMPLES = 10
-"""Only this many examples of each kind are kept."""
+NO_NUMBER = -(2**62)
+"""A row without a sequence number gets this one minus its rank, which no record has."""
 
 
-class FindingKind(Enum):
+class FindingKind(ReportKind):
     """A kind of finding. It is informational unless `is_difference` is set."""
 
     MISSING = ("missing", True, "published according to the cursor, but not in the topic")
@@ -48,9 +48,8 @@ class FindingKind(Enum):
     FOREIGN = ("foreign", False, "records of an earlier publisher, or of other services")
 
     def __init__(self, key: str, is_difference: bool, meaning: str) -> None:
-        self.key = key
+        super().__init__(key, meaning)
         self.is_difference = is_difference
-        self.meaning = meaning
 
     @property
     def label(self) -> str:
@@ -66,31 +65,15 @@ NOT_COMPARED = tuple(
 """The kinds that count events whose content was not compared."""
 
 
-@dataclass(frozen=True, slots=True)
-class Example:
-    """One finding.
-
-    Attributes:
-        topic: None if the tags are unknown.
-        partition, offset: None if there is no record.
-        persistence_id, sequence_nr: None if the record lacks them.
-        detail: further explanation, if any.
-    """
-
-    topic: str | None
-    partition: int | None
-    offset: int | None
-    persistence_id: str | None
-    sequence_nr: int | None
-    detail: str | None = None
-
-    def __str__(self) -> str:
-        event = "record" if self.persistence_id is None else f"{self.persistence_id!r}"
-        number = "" if self.sequence_nr is None else f"/{self.sequence_nr}"
-        where = "" if self.offset is None else f"[{self.partition}]@{self.offset}"
-        topic = "" if self.topic is None else f" in {self.topic}"
-        text = f"{event}{number}{topic}{where}"
-        return text if self.detail is None else f"{text}: {self.detail}"
+def example_of(entry: RowEntry | RecordEntry, detail: str | None = None) -> Example:
+    """Describe a row or a record. A row without a number is named by its event id."""
+    topic, name = entry.topic or None, shown_id(entry.pid)
+    if isinstance(entry, RecordEntry):
+        return Example(topic, entry.partition, entry.offset, name, entry.sequence_nr, detail)
+    if entry.id_text is None or entry.sequence_nr > NO_NUMBER:
+        return Example(topic, None, None, name, entry.sequence_nr, detail)
+    detail = "; ".join(filter(None, [f"event id {entry.id_text!r}", detail]))
+    return Example(topic, None, None, name, None, detail)
 
 
 ReportedFindings = set[tuple[FindingKind, Example]]
@@ -99,7 +82,7 @@ ReportedFindings = set[tuple[FindingKind, Example]]
 _MAX_REPORTED = 50_000
 
 
-class Report:
+class Report(Findings[FindingKind]):
     """Counts and first examples of findings. An event counts once for each of its topics.
 
     Args:
@@ -124,6 +107,7 @@ class Report:
         *,
         keys_only: bool = False,
     ) -> None:
+        super().__init__(FindingKind)
         self.journal = journal
         self.buckets = buckets
         self.keys_only = keys_only
@@ -132,8 +116,6 @@ class Report:
         self._reported = reported
         self.rows = 0
         self.records = 0
-        self._counts: dict[FindingKind, int] = defaultdict(int)
-        self._examples: dict[FindingKind, list[Example]] = defaultdict(list)
 
     @property
     def clean(self) -> bool:
@@ -172,32 +154,21 @@ class Report:
             **({} if latest is None else {"given_up_at_ms": latest}),
         }
 
-    def add(self, kind: FindingKind, example: Example, count: int = 1) -> None:
-        """Count a finding, which stands for `count` events."""
-        if kind.is_difference and self._reported is not None:
+    def add(self, kind: FindingKind, example: Example | None, count: int = 1) -> None:
+        if example and kind.is_difference and self._reported is not None:
             if (kind, example) in self._reported:
                 return
             if len(self._reported) >= _MAX_REPORTED:
                 self._reported.clear()  # a repeated report is better than unbounded memory
             self._reported.add((kind, example))
-        self._counts[kind] += count
-        if len(self._examples[kind]) < EXAMPLES:
-            self._examples[kind].append(example)
-
-    def count(self, kind: FindingKind) -> int:
-        """Return the number of findings of a kind."""
-        return self._counts[kind]
-
-    def examples(self, kind: FindingKind) -> list[Example]:
-        """Return the first findings of a kind."""
-        return list(self._examples[kind])
+        super().add(kind, example, count)
 
     def as_dict(self) -> dict[str, Any]:
         """Return the report as JSON. The keys are public."""
         return {
             "journal": self.journal,
             "result": self.result,
-            **{kind.key: self.count(kind) for kind in FindingKind},
+            **self.counts(),
             "rows": self.rows,
             "records": self.records,
             "shares": self.buckets,

@@ -7,8 +7,9 @@ from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.journals.ports.heads import ListsEntities
 from bridge.kafka.factory import published_heads
-from bridge.ops.verify.report import Example, FindingKind, Report
-from bridge.ops.verify.selection import Selection
+from bridge.reconcile.report import Example
+from bridge.reconcile.verification.report import FindingKind, Report
+from bridge.reconcile.verification.selection import Selection
 
 __all__ = ["add_unpublished_deletions"]
 

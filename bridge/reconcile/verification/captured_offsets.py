@@ -16,9 +16,9 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.ranges import OffsetRanges
-from bridge.ops.verify.report import FindingKind
 from bridge.reconcile.placement import grown_topics
 from bridge.reconcile.sources import open_current_source
+from bridge.reconcile.verification.report import FindingKind
 from bridge.retry import attempts
 
 __all__ = ["CapturedOffsets", "capture_offsets", "open_at_capture"]
@@ -31,7 +31,7 @@ _PAUSE_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class CapturedOffsets:
-    """Kafka's state before records and rows are read; see :mod:`bridge.ops.verify.run`.
+    """Kafka's state before records and rows are read; see :mod:`bridge.reconcile.verification.run`.
 
     Attributes:
         cursor: the cursor that lags most; every shard has published up to it.

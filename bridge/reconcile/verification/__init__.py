@@ -1,0 +1,1 @@
+"""Find every difference between a journal and its topics, without the relay's own queries."""
