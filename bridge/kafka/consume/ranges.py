@@ -136,7 +136,7 @@ class RangeReader:
             found, unfinished = [], len(unread)
             for message in self._poll():
                 error = message.error()
-                tp = cast("PartitionId", (message.topic(), message.partition()))
+                tp: PartitionId = (message.topic(), message.partition())  # type: ignore[assignment]
                 if error is not None and error.code() != KafkaError._PARTITION_EOF:
                     if error.code() in _TRANSIENT:
                         transient = error
@@ -146,7 +146,8 @@ class RangeReader:
                 transient = None
                 if (end := unread.get(tp)) is None:
                     continue
-                offset, at_eof = cast("int", message.offset()), error is not None
+                offset: int = message.offset()  # type: ignore[assignment]
+                at_eof = error is not None
                 if not at_eof and offset < end:
                     found.append((tp, offset, message))
                 # EOF has the offset of the next record. It passes markers and aborted records.
