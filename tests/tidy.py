@@ -10,6 +10,7 @@ from graphlib import CycleError, TopologicalSorter
 
 __all__ = [
     "backend_violations",
+    "command_violations",
     "core_violations",
     "forbidden_words",
     "import_cycles",
@@ -149,6 +150,16 @@ def layer_violations(module: str, source: str) -> list[str]:
         for part, other in sorted(ranks.items())
         if other is not None and other >= rank
     ]
+
+
+def command_violations(module: str, source: str) -> list[str]:
+    """Imports from one command's module or package in `bridge.ops` into another's."""
+    if not module.startswith("bridge.ops."):
+        return []
+    own = module.split(".")[2]
+    names = (name.split(".") for name in _imports(module, source))
+    others = {name[2] for name in names if name[:2] == ["bridge", "ops"] and len(name) > 2} - {own}
+    return [f"{module}: must not import the command {other}" for other in sorted(others)]
 
 
 def core_violations(module: str, source: str) -> list[str]:

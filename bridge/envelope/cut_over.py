@@ -3,6 +3,7 @@
 import json
 import re
 from base64 import b64decode
+from binascii import unhexlify
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from hashlib import blake2b
@@ -37,7 +38,7 @@ _PART_BYTES = 60_000
 """The size of a note with events; far below any usual ``max.message.bytes``."""
 
 _EVENT_BYTES = 24
-_UUID = re.compile(rb"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+_UUID_BYTES = b"0123456789abcdefABCDEF-"
 _BASE64_UUID = re.compile(rb"[A-Za-z0-9+/]{21}[AQgw]==")
 
 
@@ -56,8 +57,11 @@ def event_id_digest(event_id: bytes) -> int:
     """
     if event_id.startswith((b'"', b'{"schema"')):
         event_id = _unquoted(event_id)
-    if _UUID.fullmatch(event_id):
-        event_id = bytes.fromhex(event_id.replace(b"-", b"").decode())
+    # Every row and record of a comparison gets here, and a regular expression is much slower.
+    has_dashes = len(event_id) == 36 and event_id[8:24:5] == b"----"
+    if has_dashes and not event_id.translate(None, _UUID_BYTES):
+        digits = event_id.replace(b"-", b"")
+        event_id = unhexlify(digits) if len(digits) == 32 else event_id
     elif _BASE64_UUID.fullmatch(event_id):
         event_id = b64decode(event_id)
     return int.from_bytes(blake2b(event_id, digest_size=8).digest(), signed=True)

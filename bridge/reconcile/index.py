@@ -6,6 +6,7 @@ So an event that is in order passes through Python only when it is added.
 
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
+from itertools import chain, islice
 from typing import Any, NamedTuple
 
 from bridge.core.compare.identity import IdKind, RecordFacts, RowFacts
@@ -232,6 +233,9 @@ IS_EQUAL = """(
   AND (rows.time_ms IS NULL OR records.time_ms - rows.time_ms IN (0, rows.shift_ms)))"""
 """Holds if a record has all of a row's known content. With the row's id, it is then its event."""
 
+_BLOCK_ENTRIES = 25
+"""Entries in one INSERT, which saves a third of the time. Old SQLite takes only 999 values."""
+
 _OF_KEY = "pid = ? AND topic = ?"
 _OF_EVENT = "topic = ? AND pid = ? AND sequence_nr = ?"
 
@@ -258,8 +262,13 @@ class Index(TempDatabase):
 
     def add(self, table: str, columns: str, entries: Iterable[tuple[object, ...]]) -> None:
         """Store entries that have a value for each of the columns, which commas separate."""
-        marks = ", ".join("?" for _ in columns.split(","))
-        self._insert(f"INSERT INTO {table} ({columns}) VALUES ({marks})", entries)
+        marks = f"({', '.join('?' for _ in columns.split(','))})"
+        insert_one = f"INSERT INTO {table} ({columns}) VALUES {marks}"
+        insert_block = insert_one + f", {marks}" * (_BLOCK_ENTRIES - 1)
+        rest = iter(entries)
+        while len(block := list(islice(rest, _BLOCK_ENTRIES))) == _BLOCK_ENTRIES:
+            self._rows(insert_block, tuple(chain.from_iterable(block)))
+        self._insert(insert_one, block)
 
     def add_records(self, records: Iterable[RecordEntry]) -> None:
         """Store whole entries. It is slower than `add`."""

@@ -20,14 +20,17 @@ __all__ = ["UnpublishedFilter", "fingerprint", "was_discarded"]
 EntryMaker = Callable[[JournalRow, int, str], RowEntry]
 """Describes a row, given its rank and one of its topics."""
 
-_SETTLED = f"""
-CREATE TABLE settled (fingerprint INTEGER PRIMARY KEY);
-INSERT INTO settled SELECT fingerprint FROM rows WHERE fingerprint IS NOT NULL
-GROUP BY fingerprint HAVING min({IS_PRESENT});
-INSERT INTO records (topic, pid, sequence_nr, origin)
-SELECT topic, pid, sequence_nr, {Origin.CONFIRMED:d} FROM rows
-WHERE {IS_PRESENT} AND fingerprint NOT IN settled
-"""
+_INCOMPLETE = f"SELECT fingerprint FROM rows WHERE NOT {IS_PRESENT} AND fingerprint NOTNULL"
+
+# A row that all its topics have is settled. Of any other row, the topics that have it are noted.
+_SETTLE = (
+    "CREATE TABLE settled (fingerprint INTEGER PRIMARY KEY)",
+    f"""INSERT OR IGNORE INTO settled SELECT fingerprint FROM rows
+    WHERE fingerprint NOT IN ({_INCOMPLETE}) AND fingerprint NOTNULL ORDER BY 1""",
+    f"""INSERT INTO records (topic, pid, sequence_nr, origin)
+    SELECT topic, pid, sequence_nr, {Origin.CONFIRMED:d} FROM rows
+    WHERE {IS_PRESENT} AND (fingerprint ISNULL OR fingerprint IN ({_INCOMPLETE}))""",
+)
 _UNSETTLED = "SELECT key FROM json_each(?) WHERE value NOT IN settled"
 _IS_OVERTAKEN = f"""
 topic = ? AND pid = ? AND sequence_nr >= ? AND origin IN ({Origin.TOPIC:d}, {Origin.SKIPPED:d})
@@ -84,7 +87,7 @@ class UnpublishedFilter:
     ) -> list[EncodedRow[OutboundRecord]]:
         if not self._has_begun:
             self._has_begun = True
-            for statement in _SETTLED.split(";"):
+            for statement in _SETTLE:
                 self._index.execute(statement)
         unsettled = single_rows(part for part in rows if not self._is_settled(part))
         sources = self._unsettled([_source(row) for row in unsettled])

@@ -231,11 +231,11 @@ class TopicDiff:
         row that was rewritten since its insert is in both.
         """
         index = self._index
-        has_both = index.has("rows", "is_backfill") and index.has("rows", "NOT is_backfill")
-        if not (self._by_event_id and has_both):
+        is_changed = f"is_backfill AND pairing <> {Pairing.EQUAL:d}"
+        if not (self._by_event_id and index.has("rows", is_changed)):
             return
         index.execute(_ADD_LOGGED)
-        for row, (record, pairing) in likeliest_candidates(index, Scope.LOGGED, "is_backfill"):
+        for row, (record, pairing) in likeliest_candidates(index, Scope.LOGGED, is_changed):
             if pairing is Pairing.REWRITTEN:
                 index.note(Origin.CONFIRMED, [row.event])
                 index.execute("DELETE FROM rows WHERE rowid = ?", row.rowid)

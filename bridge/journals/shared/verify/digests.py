@@ -6,6 +6,7 @@ payload. Type and time are separate, because not every layout stores them.
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 from hashlib import sha256
 from typing import NamedTuple
 from zlib import crc32
@@ -86,8 +87,13 @@ def record_content(value: bytes | None, headers: Mapping[str, bytes | None]) -> 
 def _time_ms(headers: Mapping[str, bytes | None]) -> int | None:
     try:
         if text := headers.get("ce_time"):
-            return (datetime.fromisoformat(text.decode()) - _EPOCH) // _MILLISECOND
+            return _iso_time_ms(text)
         time_ms = int(headers.get("bridge_timestamp_ms") or b"")
     except (TypeError, ValueError):
         return None
     return time_ms if time_ms in _INT64 else None
+
+
+@lru_cache(1)  # the events of one transaction usually share their time
+def _iso_time_ms(text: bytes) -> int:
+    return (datetime.fromisoformat(text.decode()) - _EPOCH) // _MILLISECOND
