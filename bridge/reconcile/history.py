@@ -5,17 +5,22 @@ find them all. The relay's reader then supplies the contents in commit order. Wh
 return is read entity by entity: rows of a journal that is read from a log or has no order, and
 outbox rows whose copies were purged while it ran. `TableRows` supplies the rows of an outbox table
 that the database has no numbers for.
+
+The topics are read once, into an index. They number those rows, and show which rows were deleted.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import lru_cache
 from operator import attrgetter
 
 from bridge.admin.context import JournalContext
+from bridge.admin.fenced_commit import cursors_in_use
 from bridge.admin.progress import ProgressCallback, with_progress
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.numbering import last_number
 from bridge.core.model.rows import (
     EncodedRowKey,
     JournalRow,
@@ -26,16 +31,28 @@ from bridge.core.model.rows import (
 from bridge.core.model.sharding import Shard
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
+from bridge.kafka.client.offsets import PartitionId
+from bridge.kafka.consume.ranges import OffsetRanges
+from bridge.reconcile.index import Index, Origin
+from bridge.reconcile.loading import IndexLoader, add_topic_records
 from bridge.reconcile.reinstalled_rows import misplaced_rows
 from bridge.reconcile.resend import RowSpool, key_of
 from bridge.reconcile.selection import EventFilter, RowSelection
 from bridge.reconcile.table_rows import TableRows
+from bridge.reconcile.topics import journal_topics, read_records
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import WholeJournal, shown_key
 
 __all__ = ["History", "HistoryCounts"]
 
 _EXAMPLES = 5
+
+# The spool has the last word, since most rows are not in the index.
+_PUBLISHED_WITHOUT_ROW = f"""
+SELECT pid, sequence_nr, time_ms, CASE origin WHEN {Origin.CUT_OVER:d} THEN topic END FROM records
+WHERE origin IN ({Origin.TOPIC:d}, {Origin.CUT_OVER:d})
+  AND rowid NOT IN (SELECT record FROM rows WHERE record IS NOT NULL)
+"""
 
 
 @dataclass(slots=True)
@@ -65,19 +82,21 @@ class HistoryCounts:
 
 
 class History:
-    """Fills a spool with the events that `wanted` selects.
+    """Fills a spool with the events that `wanted` selects, and an index with their records.
 
     Args:
         counts: is kept up to date.
         refusal: builds an error from reason and hint.
-        only_published: leave out the events that the relay has yet to publish.
+        cut: the topics' high watermarks at an earlier time. With it, the events that the relay has
+            yet to publish are left out.
         includes_marked: also take the rows that a poller has marked as sent.
         if_unknown: the decision for rows whose order or identity is unknown.
-        target: a topic that has the substitute numbers of earlier replays.
+        target: a topic with earlier replays. Its records are `LATER` ones in the index.
 
     Attributes:
         ledger: the parked and discarded events. It is read after the cursors.
-        is_known_whole: the rows themselves show that none of the wanted ones was deleted.
+        first_deleted: an event that was published and has no row, although no restore has lost it.
+        may_lack_records: some events may have no record of a relay in the topics.
     """
 
     def __init__(
@@ -85,10 +104,11 @@ class History:
         context: JournalContext,
         wanted: EventFilter,
         spool: RowSpool,
+        index: Index,
         counts: HistoryCounts,
         refusal: Callable[[str, str], Exception],
         *,
-        only_published: bool = False,
+        cut: Mapping[PartitionId, int] | None = None,
         includes_marked: bool = False,
         if_unknown: IfUnknown | None = None,
         target: str | None = None,
@@ -96,19 +116,30 @@ class History:
         self._context = context
         self._wanted = wanted
         self._spool = spool
+        self._index = index
         self._counts = counts
         self._refusal = refusal
-        self._only_published = only_published
+        self._only_published = cut is not None
         self._includes_marked = includes_marked
         self._if_unknown = if_unknown
         self._target = target
         self._layout = context.journal.effective_layout
         self._journal = WholeJournal(context, refusal)
+        self._loader = IndexLoader(context, index)
         self._has_topic = lru_cache(context.names.routes)
         self._doubtful_keys: list[str] = []
+        self._is_known_whole = False
         self.selection = RowSelection(wanted)
         self.ledger = ParkedLedger()
-        self.is_known_whole = False
+        self.first_deleted: EncodedRowKey | None = None
+
+        # Each event below these offsets had a row, so one that the read does not find was deleted.
+        self._of_tags = {topic for tag in wanted.tags if (topic := context.names.of_tag(tag))}
+        spans = context.whole_topics(self._topics(of_any_tag=not wanted.tags))
+        self._ends = {tp: end if cut is None else cut.get(tp, 0) for tp, (_, end) in spans.items()}
+        has_expired = any(begin > 0 for begin, _ in spans.values())
+        is_compacted = any(context.names.is_compacted(topic) for topic, _ in spans)
+        self.may_lack_records = has_expired or is_compacted or context.journal.replaces_poller
 
     def read(self, progress: ProgressCallback) -> None:
         """Fill the spool and finish it; blocks.
@@ -127,10 +158,12 @@ class History:
         if row := self._spool.first_unreadable():
             why = f"event {shown_key(key_of(row))} cannot be sent: {row.reason}"
             raise self._refusal(why, "correct its row")
+        self._count_deleted()
 
     def restore_order(self) -> None:
         """Renumber the rows that a new installation of the trigger has numbered too high."""
-        for key, number, is_certain in list(misplaced_rows(self._context, self._spool)):
+        misplaced = misplaced_rows(self._context, self._spool.events(), self._has_record)
+        for key, number, is_certain in list(misplaced):
             if is_certain or self._if_unknown == "publish":
                 self._spool.renumber(key, number)
                 continue
@@ -155,21 +188,18 @@ class History:
     def _pages(self, progress: ProgressCallback) -> Iterator[tuple[Sequence[JournalRow], bool]]:
         """Yield all rows, and whether they are in commit order."""
         self._journal.cursor(0)  # refuses a journal without one
-        if self._context.journal.is_outbox_from_log:
-            if self._only_published:
-                self._spool.limit_to(())
-            yield from self._table_pages(progress, with_unmarked=True)
-            return
-
-        keys = self._wanted.keys
-        if keys or self._only_published or not self._journal.scan_is_complete():
+        keys, reads_log = self._wanted.keys, self._context.journal.is_outbox_from_log
+        if not reads_log and (keys or self._only_published or not self._journal.scan_is_complete()):
             step = f"listing {self._context.name}"
             self._spool.limit_to(with_progress(self._listed(), progress, step, 0))
-        if self._layout.sent or self._counts.unreadable:
-            yield from self._table_pages(progress, with_unmarked=self._counts.unreadable > 0)
+        if reads_log or self._layout.sent or self._counts.unreadable:
+            yield from self._table_pages(
+                progress, with_unmarked=reads_log or self._counts.unreadable > 0
+            )
         else:
-            self.ledger = self._context.ledger()
-        yield from self._journal.pages(self._spool.unread(), scan=not keys)
+            self._read_kafka(progress, numbers_rows=False)
+        if not reads_log:
+            yield from self._journal.pages(self._spool.unread(), scan=not keys)
 
     def _sort_key(self, *, is_ordered: bool) -> Callable[[JournalRow], int] | None:
         """A handler may read other entities, so a rebuild comes close to the order of the commits.
@@ -198,7 +228,7 @@ class History:
                 yield from self._with_numbers(rows)
                 # This spares a replay of a few entities the reading of all topics.
                 if entities and self._layout.sequence_nr:
-                    self.is_known_whole = not _has_deleted_events(source, entities)
+                    self._is_known_whole = not _has_deleted_events(source, entities)
 
     def _with_numbers(self, rows: Iterable[SourceEvent]) -> Iterator[tuple[EncodedRowKey, bool]]:
         # Without a commit order, a pending row may follow a hole.
@@ -218,28 +248,106 @@ class History:
     ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
         """Yield the rows that only the table has, and count those that are left out."""
         sends_unknown, counts = self._if_unknown == "publish", self._counts
-        with TableRows(
+        table = TableRows(
             self._context,
+            self._index,
             self.selection,
             includes_marked=self._includes_marked,
             sends_unknown=sends_unknown,
-        ) as table:
-            table.load(self._target, progress, with_unmarked=with_unmarked)
-            self.ledger = self._context.ledger()
-            counts.unreadable = max(0, counts.unreadable - table.rewritten)
-            for rows in table.pages():
-                keys = list(map(key_of, rows))
-                if self._only_published:
-                    keys = [key for key in keys if not table.is_pending(key)]
-                self._spool.expect(keys)
-                yield rows, False
-            counts.marked_sent = table.count("marked_sent")
-            counts.repeated = table.count_repeated()
-            if not sends_unknown:
-                counts.unknown_order = table.count("unknown_order")
-                counts.unknown_id = table.count("unknown_id")
-                self._doubtful_keys = table.doubtful_keys(_EXAMPLES)
-                self._spool.leave_out(table.keys_of_unknown_ids())
+        )
+        has_rows = table.read(progress, with_unmarked=with_unmarked)
+        cursors = cursors_in_use(self._context)
+        if has_rows:
+            self._loader.add_unpublished()
+        self._read_kafka(progress, numbers_rows=has_rows)
+        table.find_numbers(self._target)
+
+        counts.unreadable = max(0, counts.unreadable - table.count_rewritten())
+        for rows in table.pages():
+            if self._only_published:
+                self._spool.limit_to(
+                    (key_of(row), not self._is_pending(row, cursors)) for row in rows
+                )
+            else:
+                self._spool.expect(map(key_of, rows))
+            yield rows, False
+        counts.marked_sent = table.count("marked_sent")
+        counts.repeated = table.count_repeated()
+        if not sends_unknown:
+            counts.unknown_order = table.count("unknown_order")
+            counts.unknown_id = table.count("unknown_id")
+            self._doubtful_keys = table.doubtful_keys(_EXAMPLES)
+            self._spool.leave_out(table.keys_of_unknown_ids())
+
+    def _is_pending(self, row: JournalRow, cursors: Sequence[Cursor]) -> bool:
+        """Return whether the relay may have had yet to publish a row of the table."""
+        if not self._has_record(key_of(row), Origin.LOG):
+            return False
+        # With the trigger, the listing of its copies decides.
+        if not self._context.journal.is_outbox_from_log:
+            return True
+        # The log was read from the slowest shard's cursor.
+        own = (c for c in cursors if Shard(c.shard, c.shards).owns(row.persistence_id))
+        return all(row.sequence_nr > last_number(cursor.position) for cursor in own)
+
+    def _topics(self, *, of_any_tag: bool) -> list[str]:
+        topics = journal_topics(self._context, self._of_tags or None)
+        return [topic for topic in topics if of_any_tag or topic in self._of_tags]
+
+    def _read_kafka(self, progress: ProgressCallback, *, numbers_rows: bool) -> None:
+        """Read the ledger, and then the topics up to their present ends."""
+        context = self._context
+        self.ledger = context.ledger()
+        cut_over = context.cut_over(self.ledger.notes)
+        self._loader.add_cut_over(cut_over)
+
+        def add(spans: OffsetRanges, origin: Origin, source: bytes | None) -> None:
+            records = read_records(
+                context.brokers.settings,
+                spans,
+                progress=progress,
+                parts=numbers_rows or self._wanted.limits_times,
+                id_header=self._loader.id_header if numbers_rows else None,
+                source=source,
+            )
+            add_topic_records(self._index, records, origin)
+
+        if not self._is_known_whole:
+            topics = self._topics(of_any_tag=numbers_rows or not self._wanted.tags)
+            earlier, later = {}, {}
+            for tp, (begin, end) in context.whole_topics(topics).items():
+                middle = max(begin, min(end, self._ends.get(tp, 0)))
+                earlier[tp], later[tp] = (begin, middle), (middle, end)
+            add(earlier, Origin.TOPIC, context.source if cut_over else None)
+            add(later, Origin.LATER, context.source if cut_over else None)
+        if self._target is not None:
+            add(context.whole_topics([self._target]), Origin.LATER, context.source)
+        if numbers_rows:
+            self._loader.add_dead_letters()
+
+    def _has_record(self, key: EncodedRowKey, origin: Origin = Origin.TOPIC) -> bool:
+        self._index.sort("records", "pid, sequence_nr")
+        return self._index.has(
+            "records", "pid = ? AND sequence_nr = ? AND origin = ?", *key, origin
+        )
+
+    def _count_deleted(self) -> None:
+        """Count the selected events of which only a record is left, or a cut-over's note."""
+        entities = set(map(persistence_id_bytes, self._wanted.keys))
+        times_ms, noted = self._wanted.times_ms, self._of_tags if self._only_published else ()
+        published = (
+            (pid, number)
+            for pid, number, time_ms, left_in in self._index.select(_PUBLISHED_WITHOUT_ROW)
+            if (not entities or pid in entities)
+            and (time_ms is None or time_ms in times_ms)
+            and (left_in is None or left_in in noted)
+        )
+        for pid, number in self._spool.without_row(published):
+            self._counts.deleted += 1
+            if not (self.first_deleted or self.ledger.has_lost(persistence_id_text(pid), number)):
+                self.first_deleted = pid, number
+        deletes_rows = self._counts.deleted > 0 or self._context.journal.delete_after_ms is not None
+        self._counts.may_lack_more = deletes_rows and self.may_lack_records
 
     def _selects(self, row: JournalRow) -> bool:
         if not self.selection.matches(row):

@@ -5,7 +5,7 @@ had expired or was compacted away gets a new, high number. Sorted by that, it wo
 later events.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import groupby
 from typing import NamedTuple
 
@@ -14,7 +14,6 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import is_later
 from bridge.core.model.rows import EncodedRowKey
 from bridge.journals.registry import renumbering_of
-from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.row_order import RowOrder
 
 __all__ = ["MisplacedRow", "misplaced_rows"]
@@ -36,21 +35,25 @@ class MisplacedRow(NamedTuple):
     is_certain: bool
 
 
-def misplaced_rows(context: JournalContext, spool: RowSpool) -> Iterator[MisplacedRow]:
-    """Yield those of the spool's events; it must know which of them the topics have."""
+def misplaced_rows(
+    context: JournalContext,
+    events: Iterable[EncodedRowKey],
+    has_record: Callable[[EncodedRowKey], bool],
+) -> Iterator[MisplacedRow]:
+    """Yield those among some events, which are sorted by key."""
     renumbering = renumbering_of(context.config, context.name)
     if renumbering is None:
         return
     order, stored_number = RowOrder(context), renumbering.inverse()
-    for pid, events in groupby(spool.events(), lambda event: event[0]):
-        numbers = [(number, has_record) for _, number, has_record in events]
-        kept = [number for number, _ in numbers if 0 < number <= renumbering.offset]
+    for pid, of_key in groupby(events, lambda event: event[0]):
+        numbers = [number for _, number in of_key]
+        kept = [number for number in numbers if 0 < number <= renumbering.offset]
         if not kept:
             continue
         kept.sort(key=lambda number: stored_number(number) or 0)
         first_and_last = order.of_number(kept[0], None), order.of_number(kept[-1], None)
-        for number, has_record in numbers:
-            if has_record or number <= renumbering.offset:
+        for number in numbers:
+            if number <= renumbering.offset or has_record((pid, number)):
                 continue
             answers = {is_later(order.of_number(number, None), other) for other in first_and_last}
             if answers == {Answer.YES}:

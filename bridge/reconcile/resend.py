@@ -16,7 +16,7 @@ from bridge.core.model.rows import (
 )
 from bridge.reconcile.temp_database import TempDatabase
 
-__all__ = ["RowSpool", "key_of"]
+__all__ = ["RowSpool", "key_of", "pack_rows", "unpack_rows"]
 
 _CHUNK_ROWS = 200
 """Rows are stored together, because a statement for each would cost more than sending it."""
@@ -56,10 +56,6 @@ _WITHOUT_START = """
 SELECT pid, min(seq) FROM seen WHERE pid IN (SELECT pid FROM events)
 GROUP BY pid HAVING min(seq) > 1
 """
-_EVENTS = """
-SELECT pid, seq, EXISTS (SELECT 1 FROM published AS p WHERE (p.pid, p.seq) = (e.pid, e.seq))
-FROM events AS e ORDER BY pid, seq
-"""
 _OVERTAKEN = """
 SELECT pid, seq FROM (SELECT pid, max(seq) AS head FROM sent GROUP BY pid)
 CROSS JOIN events USING (pid) WHERE seq <= head
@@ -76,6 +72,21 @@ _PAGE = "SELECT address, seq FROM ordered WHERE rowid > ? ORDER BY rowid LIMIT ?
 def key_of(row: JournalRow) -> EncodedRowKey:
     """Return a row's key as records and the spool hold it."""
     return persistence_id_bytes(row.persistence_id), row.sequence_nr
+
+
+def pack_rows(rows: Sequence[JournalRow]) -> bytes:
+    """Pickle rows as columns, which is much faster. Only the unreadable ones keep their class."""
+    unreadable = {index: row for index, row in enumerate(rows) if type(row) is UnreadableRow}
+    return pickle.dumps((list(zip(*rows, strict=True)), unreadable))
+
+
+def unpack_rows(packed: bytes) -> list[JournalRow]:
+    """Reverse `pack_rows`."""
+    columns, unreadable = pickle.loads(packed)
+    rows = list(map(new_row, zip(*columns, strict=True)))
+    for index, row in unreadable.items():
+        rows[index] = row
+    return rows
 
 
 class RowSpool(TempDatabase):
@@ -162,10 +173,9 @@ class RowSpool(TempDatabase):
         self._insert("INSERT INTO published VALUES (?, ?)", published)
         return self._select("SELECT * FROM published EXCEPT SELECT pid, seq FROM seen")
 
-    def events(self) -> Iterator[tuple[bytes, int, bool]]:
-        """Yield the selected events by key, and whether `without_row` was given each."""
-        self._rows("CREATE INDEX published_event ON published (pid, seq)")
-        return self._select(_EVENTS)
+    def events(self) -> Iterator[EncodedRowKey]:
+        """Yield the selected events by key."""
+        return self._select("SELECT pid, seq FROM events ORDER BY pid, seq")
 
     def row_of(self, key: EncodedRowKey) -> JournalRow | None:
         """Return a selected event."""
@@ -227,22 +237,15 @@ class RowSpool(TempDatabase):
         return row, average_bytes
 
     def _store_chunk(self, rows: Sequence[JournalRow]) -> None:
-        """Columns are much faster to pickle than rows, but lack an unreadable row's reason."""
-        columns = list(zip(*rows, strict=True))
-        unreadable = {index: row for index, row in enumerate(rows) if type(row) is UnreadableRow}
-        if unreadable:
+        if UnreadableRow in map(type, rows):
             self._unreadable_chunks.append(self._chunks)
-        stored = pickle.dumps((columns, unreadable))
-        self._rows("INSERT INTO chunks VALUES (?, ?)", (self._chunks, stored))
+        self._rows("INSERT INTO chunks VALUES (?, ?)", (self._chunks, pack_rows(rows)))
         self._chunks += 1
 
     def _read_chunk(self, id_: int) -> tuple[list[JournalRow], int]:
-        [(stored,)] = self._rows("SELECT rows FROM chunks WHERE id = ?", (id_,))
-        columns, unreadable = pickle.loads(stored)
-        rows = list(map(new_row, zip(*columns, strict=True)))
-        for index, row in unreadable.items():
-            rows[index] = row
-        return rows, len(stored) // len(rows)
+        [(packed,)] = self._rows("SELECT rows FROM chunks WHERE id = ?", (id_,))
+        rows = unpack_rows(packed)
+        return rows, len(packed) // len(rows)
 
     def _note(self, keys: Iterator[tuple[bytes, int, int]]) -> None:
         while len(some := list(islice(keys, _CHUNK_ROWS))) == _CHUNK_ROWS:

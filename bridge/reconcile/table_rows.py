@@ -9,9 +9,9 @@ which sorts before its key's other events.
 """
 
 import json
-import pickle
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
+from functools import lru_cache
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
@@ -19,22 +19,19 @@ from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback
 from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
-from bridge.core.model.cursor import Cursor
-from bridge.core.model.numbering import last_number
 from bridge.core.model.rows import (
     EncodedRowKey,
     JournalRow,
     persistence_id_bytes,
-    persistence_id_text,
     with_fields,
 )
-from bridge.core.model.sharding import Shard
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
-from bridge.reconcile.event_numbers import EventNumbers, EventOrigin
-from bridge.reconcile.journal_rows import rows_from, slowest_of
+from bridge.reconcile.index import IS_PRESENT, NO_TOPIC, Index, Pairing
+from bridge.reconcile.loading import CONTENT_COLUMNS, ID_COLUMNS, IndexLoader
+from bridge.reconcile.matchers.event_id import Scope, match_by_event_id
+from bridge.reconcile.resend import pack_rows, unpack_rows
 from bridge.reconcile.selection import RowSelection
-from bridge.reconcile.topics import journal_topics
 
 __all__ = ["TableRows"]
 
@@ -47,25 +44,42 @@ The trigger counts from 1, so its substitutes are negative.
 
 # A row has a `reason` if it is not simply sent. All but `read_elsewhere` are counts of the report.
 _TABLES = (
-    "CREATE TABLE pages (rows BLOB, is_marked INTEGER)",
-    """CREATE TABLE rows (
+    "CREATE TABLE pages (rows BLOB)",
+    """CREATE TABLE numbered (
       position INTEGER PRIMARY KEY, pid BLOB, number INTEGER, is_marked INTEGER, tags TEXT,
-      time INTEGER, is_selected INTEGER, reason TEXT)""",
+      time INTEGER, is_selected INTEGER, reason TEXT, record_time INTEGER)""",
     "CREATE TABLE expired (pid BLOB PRIMARY KEY)",
-    "CREATE INDEX known_number ON known (number)",
 )
+_ROW_COLUMNS = f"topic, pid, tags, state, {CONTENT_COLUMNS}, {ID_COLUMNS}"
+"""In the index, `state` says whether a row is selected."""
+
+# The trigger's copy stands for an unmarked row, unless that has changed since. A marked row that a
+# relay has published is not the poller's.
+_NUMBER = f"""
+INSERT INTO numbered
+SELECT rows.rowid, rows.pid, records.sequence_nr, rows.rowid <= ?1, tags, rows.time_ms, rows.state,
+  CASE WHEN ?2 AND rows.rowid > ?1 AND (rows.payload != records.payload) IS NOT true
+         THEN 'read_elsewhere'
+       WHEN ?3 AND rows.rowid <= ?1 AND rows.topic != '{NO_TOPIC}' AND NOT {IS_PRESENT}
+         THEN 'marked_sent'
+       WHEN rows.state AND pairing = {Pairing.UNKNOWN:d} THEN 'unknown_id' END,
+  records.time_ms
+FROM rows LEFT JOIN records ON records.rowid = record
+"""
+_REWRITTEN = "NOT is_marked AND reason IS NOT 'read_elsewhere'"
+
 # The keys whose relay's numbers only the target still has. A substitute would sort before those.
 _NOTE_EXPIRED = """INSERT INTO expired
-SELECT pid FROM known WHERE number >= ? GROUP BY pid HAVING min(topic IS ?)"""
+SELECT pid FROM records WHERE sequence_nr >= ? GROUP BY pid HAVING min(topic IS ?)"""
 _KEYS_WITH_SUBSTITUTES = """
-SELECT position, pid, number, is_marked, tags, time FROM rows
+SELECT position, pid, number, is_marked, tags, time FROM numbered
 WHERE is_selected AND (reason IS NULL OR reason LIKE 'unknown%')
-  AND pid IN (SELECT pid FROM rows WHERE number IS NULL) ORDER BY pid, position
+  AND pid IN (SELECT pid FROM numbered WHERE number IS NULL) ORDER BY pid, position
 """
-_NOTE_UNKNOWN_ORDER = "UPDATE rows SET reason = 'unknown_order' WHERE position = ?"
+_NOTE_UNKNOWN_ORDER = "UPDATE numbered SET reason = 'unknown_order' WHERE position = ?"
 _REPEATED = """
 SELECT total(copies - 1) FROM (
-  SELECT count(*) AS copies FROM rows
+  SELECT count(*) AS copies FROM numbered
   WHERE is_selected AND number IS NOT NULL AND reason IS NULL GROUP BY pid, number)
 """
 
@@ -81,103 +95,41 @@ class _Row(NamedTuple):
     time_ms: int | None
 
 
-class TableRows(EventNumbers):
-    """Holds the table's rows on disk until their numbers are known.
+class TableRows:
+    """Holds the table's rows in an index until their numbers are known.
 
     Args:
         includes_marked: the rows that a poller has sent are wanted.
         sends_unknown: so are the rows whose order or identity is unknown.
-
-    Attributes:
-        rewritten: with the trigger, the unmarked rows that only their records have numbered.
     """
 
     def __init__(
         self,
         context: JournalContext,
+        index: Index,
         selection: RowSelection,
         *,
         includes_marked: bool,
         sends_unknown: bool,
     ) -> None:
-        super().__init__(context)
         for statement in _TABLES:
-            self._rows(statement)
+            index.execute(statement)
+        self._context = context
+        self._index = index
+        self._loader = IndexLoader(context, index)
+        self._layout = context.journal.effective_layout
         self._selection = selection
         self._includes_marked = includes_marked
         self._sends_unknown = sends_unknown
         self._reads_log = context.journal.is_outbox_from_log
         self._substitute = 0 if self._reads_log else -_SUBSTITUTES
         self._first_relayed = self._substitute + _SUBSTITUTES
-        self._cursors: list[Cursor] = []
-        self.rewritten = 0
+        self._as_json = lru_cache(json.dumps)
+        self._marked_rows = 0
 
-    def load(self, target: str | None, progress: ProgressCallback, *, with_unmarked: bool) -> None:
-        """Read the rows, and find their numbers. The target has those of earlier replays."""
-        context = self._context
-        if not self._read_table(progress, with_unmarked=with_unmarked):
-            return
-        cursors = self._cursors = [committed.cursor for committed in context.cursors()]
-        self.add_rows(row for row, _ in rows_from(context, slowest_of(context, cursors)))
-        self.add_published([*journal_topics(context), *filter(None, [target])])
-        if target is not None:
-            self._rows(_NOTE_EXPIRED, (self._first_relayed, target))
-        stored = ((row, is_marked) for page, is_marked in self._stored_pages() for row in page)
-        for row, is_marked in stored:
-            self._match(row, is_marked=is_marked)
-        rows = map(_Row._make, self._select(_KEYS_WITH_SUBSTITUTES))
-        for _, of_key in groupby(rows, lambda row: row.persistence_id):
-            self._check_order(list(of_key))
-
-    def is_pending(self, key: EncodedRowKey) -> bool:
-        """Return whether the relay may have had yet to publish an event when `load` ran."""
-        pid, number = key
-        query = (
-            "SELECT 1 FROM known INDEXED BY known_number WHERE (pid, number, source) = (?, ?, ?)"
-        )
-        if not self._rows(query, (pid, number, EventOrigin.LOG)):
-            return False
-        # The log was read from the slowest shard's cursor. A trigger's copies show their own state.
-        return not self._reads_log or not any(
-            Shard(cursor.shard, cursor.shards).owns(persistence_id_text(pid))
-            and number <= last_number(cursor.position)
-            for cursor in self._cursors
-        )
-
-    def count(self, reason: str) -> int:
-        """Count the selected rows that are ``marked_sent``, ``unknown_order`` or ``unknown_id``."""
-        query = "SELECT count(*) FROM rows WHERE is_selected AND reason = ?"
-        return int(self._rows(query, (reason,))[0][0])
-
-    def count_repeated(self) -> int:
-        """Count the selected rows that are the same event as another row."""
-        return int(self._rows(_REPEATED)[0][0])
-
-    def doubtful_keys(self, limit: int) -> list[str]:
-        """Return some keys of the selected rows whose order or identity is unknown."""
-        query = "SELECT DISTINCT pid FROM rows WHERE is_selected AND reason LIKE 'unknown%' LIMIT ?"
-        return [pid.decode(errors="replace") for (pid,) in self._rows(query, (limit,))]
-
-    def keys_of_unknown_ids(self) -> Iterator[EncodedRowKey]:
-        """Yield the events that may or may not have a row."""
-        return self._select("SELECT pid, number FROM rows WHERE reason = 'unknown_id'")
-
-    def pages(self) -> Iterator[list[JournalRow]]:
-        """Yield the wanted rows with their numbers, in the table's order."""
-        matches = self._select("SELECT number, reason FROM rows ORDER BY position")
-        for page, _ in self._stored_pages():
-            yield [
-                self._with_substitute(row) if number is None else self._with_number(row, number)
-                for row, (number, reason) in zip(page, matches, strict=False)
-                if self._is_wanted(reason)
-            ]
-
-    def _is_wanted(self, reason: str | None) -> bool:
-        return reason is None or (self._sends_unknown and reason.startswith("unknown"))
-
-    def _read_table(self, progress: ProgressCallback, *, with_unmarked: bool) -> bool:
+    def read(self, progress: ProgressCallback, *, with_unmarked: bool) -> bool:
         """Store the rows of the selected keys, the poller's first; return whether there are any."""
-        context, done, stored = self._context, 0, 0
+        context, done = self._context, 0
         limits = context.config.relay.page_limits.event
         marks = [True] if self._layout.sent else []
         if with_unmarked:
@@ -186,34 +138,75 @@ class TableRows(EventNumbers):
             for is_marked in marks:
                 for page in table.events(limits, marked=is_marked):
                     wanted = list(filter(self._selection.has_key, page))
-                    self._rows("INSERT INTO pages VALUES (?, ?)", (pickle.dumps(wanted), is_marked))
-                    done, stored = done + len(page), stored + len(wanted)
+                    self._index.execute("INSERT INTO pages VALUES (?)", pack_rows(wanted))
+                    self._index.add("rows", _ROW_COLUMNS, map(self._entry, wanted))
+                    self._marked_rows += len(wanted) if is_marked else 0
+                    done += len(page)
                     progress(f"listing {context.name}", done, 0)
-        return stored > 0
+        return self._index.has("rows", "true")
 
-    def _stored_pages(self) -> Iterator[tuple[list[JournalRow], bool]]:
-        for stored, is_marked in self._select("SELECT * FROM pages ORDER BY rowid"):
-            yield pickle.loads(stored), is_marked
+    def find_numbers(self, target: str | None) -> None:
+        """Match the rows with the index's events. The target has those of earlier replays."""
+        index = self._index
+        match_by_event_id(index, Scope.NUMBERED)
+        index.execute(_NUMBER, self._marked_rows, not self._reads_log, not self._includes_marked)
+        if not index.has("numbered", "number IS NULL"):
+            return
+        index.sort("records", "pid, sequence_nr")
+        if target is not None:
+            index.execute(_NOTE_EXPIRED, self._first_relayed, target)
+        rows = map(_Row._make, index.select(_KEYS_WITH_SUBSTITUTES))
+        for _, of_key in groupby(rows, lambda row: row.persistence_id):
+            self._check_order(list(of_key))
 
-    def _match(self, row: JournalRow, *, is_marked: bool) -> None:
-        pid = persistence_id_bytes(row.persistence_id)
-        time_ms = row.timestamp_ms if self._layout.timestamp else None
-        answer, number, is_rewritten = self.match(pid, self.facts_of(row, time_ms), row.tags)
-        has_topic = self._names.routes(row.tags)
-        is_selected = self._selection.matches(row) and has_topic
-        is_left_to_trigger = not (self._reads_log or is_marked)
-        if is_left_to_trigger and is_rewritten:
-            self.rewritten += 1
-        reason = None
-        if is_left_to_trigger and not is_rewritten:
-            reason = "read_elsewhere"
-        # A marked row that a relay has published is not the poller's.
-        elif is_marked and has_topic and answer is not Answer.YES and not self._includes_marked:
-            reason = "marked_sent"
-        elif answer is Answer.UNKNOWN and is_selected:
-            reason = "unknown_id"
-        entry = pid, number, is_marked, json.dumps(row.tags), time_ms, is_selected, reason
-        self._rows("INSERT INTO rows VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", entry)
+    def count(self, reason: str) -> int:
+        """Count the selected rows that are ``marked_sent``, ``unknown_order`` or ``unknown_id``."""
+        return self._index.count("numbered", "is_selected AND reason = ?", reason)
+
+    def count_rewritten(self) -> int:
+        """With the trigger, count the unmarked rows that only their records have numbered."""
+        return 0 if self._reads_log else self._index.count("numbered", _REWRITTEN)
+
+    def count_repeated(self) -> int:
+        """Count the selected rows that are the same event as another row."""
+        [(count,)] = self._index.select(_REPEATED)
+        return int(count)
+
+    def doubtful_keys(self, limit: int) -> list[str]:
+        """Return some keys of the selected rows whose order or identity is unknown."""
+        query = "SELECT DISTINCT pid FROM numbered WHERE is_selected AND reason LIKE 'unknown%'"
+        found = self._index.select(f"{query} LIMIT ?", limit)
+        return [pid.decode(errors="replace") for (pid,) in found]
+
+    def keys_of_unknown_ids(self) -> Iterator[EncodedRowKey]:
+        """Yield the events that may or may not have a row."""
+        return self._index.select("SELECT pid, number FROM numbered WHERE reason = 'unknown_id'")
+
+    def pages(self) -> Iterator[list[JournalRow]]:
+        """Yield the wanted rows with their numbers, in the table's order."""
+        matches = self._index.select(
+            "SELECT number, record_time, reason FROM numbered ORDER BY position"
+        )
+        for (packed,) in self._index.select("SELECT rows FROM pages ORDER BY rowid"):
+            yield [
+                self._with_number(row, number, time_ms)
+                for row, (number, time_ms, reason) in zip(
+                    unpack_rows(packed), matches, strict=False
+                )
+                if reason is None or (self._sends_unknown and reason.startswith("unknown"))
+            ]
+
+    def _entry(self, row: JournalRow) -> tuple[object, ...]:
+        topics = self._context.names.of_tags(row.tags)
+        is_selected = self._selection.matches(row) and bool(topics)
+        return (
+            topics[0] if topics else NO_TOPIC,
+            persistence_id_bytes(row.persistence_id),
+            self._as_json(row.tags),
+            int(is_selected),
+            *self._loader.content_of(row, row.timestamp_ms if self._layout.timestamp else None),
+            *self._loader.event_id_of(row),
+        )
 
     def _check_order(self, rows: Sequence[_Row]) -> None:
         """Note those of a key's rows whose substitutes may put them out of order.
@@ -230,7 +223,7 @@ class TableRows(EventNumbers):
         doubtful += [row for row in unnumbered if not self._precedes_all(row, first_by_tags)]
         last_doubt = max((row.position for row in doubtful), default=0)
         in_doubt = [row for row in unnumbered if row.position <= last_doubt]
-        self._insert(_NOTE_UNKNOWN_ORDER, ((row.position,) for row in in_doubt))
+        self._index.execute_each(_NOTE_UNKNOWN_ORDER, ((row.position,) for row in in_doubt))
 
         to_send = unnumbered if self._sends_unknown else unnumbered[len(in_doubt) :]
         replayed = [row for row in numbered if (row.number or 0) < self._first_relayed]
@@ -261,23 +254,26 @@ class TableRows(EventNumbers):
             OrderFacts.of_listed(other.position, other.time_ms, has_rising_id=has_rising_id),
         )
 
-    def _with_number(self, row: JournalRow, number: int) -> JournalRow:
-        if number < self._first_relayed:
+    def _with_number(self, row: JournalRow, number: int | None, time_ms: int | None) -> JournalRow:
+        """Without a time column, the row also gets the time of its record."""
+        if number is None:
+            number = self._next_substitute(persistence_id_bytes(row.persistence_id))
+        elif number < self._first_relayed:
             self._substitute = max(self._substitute, number)
-        if not self._layout.timestamp and (time_ms := self._known_time(row, number)) is not None:
-            return with_fields(row, sequence_nr=number, timestamp_ms=time_ms)
-        return with_fields(row, sequence_nr=number)
+        if self._layout.timestamp or time_ms is None:
+            time_ms = row.timestamp_ms
+        return with_fields(row, sequence_nr=number, timestamp_ms=time_ms)
 
-    def _with_substitute(self, row: JournalRow) -> JournalRow:
-        """Number the row after all earlier ones; raise if another event has that number."""
+    def _next_substitute(self, pid: bytes) -> int:
+        """Return a number above all earlier ones; raise if another event of the key has it."""
         self._substitute += 1
-        has_expired = self._has_expired(persistence_id_bytes(row.persistence_id))
-        if has_expired or self._known_time(row, self._substitute) is not None:
+        is_taken = self._index.has("records", "pid = ? AND sequence_nr = ?", pid, self._substitute)
+        if is_taken or self._has_expired(pid):
             raise self._numbered_otherwise()
-        return with_fields(row, sequence_nr=self._substitute)
+        return self._substitute
 
     def _has_expired(self, pid: bytes) -> bool:
-        return bool(self._rows("SELECT 1 FROM expired WHERE pid = ?", (pid,)))
+        return self._index.has("expired", "pid = ?", pid)
 
     def _numbered_otherwise(self) -> OperatorError:
         return OperatorError(
@@ -286,8 +282,3 @@ class TableRows(EventNumbers):
             "replay to a new topic, so that each key's order is kept",
             code="command-refused",
         )
-
-    def _known_time(self, row: JournalRow, number: int) -> int | None:
-        query = "SELECT min(time) FROM known INDEXED BY known_number WHERE number = ? AND pid = ?"
-        [(time_ms,)] = self._rows(query, (number, persistence_id_bytes(row.persistence_id)))
-        return None if time_ms is None else int(time_ms)

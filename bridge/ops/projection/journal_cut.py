@@ -13,22 +13,17 @@ So no event is both applied by the rebuild and read by a worker, and the dedupe 
 for that. A row that a poller or Debezium has sent gets no record from the relay, so it is applied.
 """
 
-from collections.abc import Iterable, Iterator
-from itertools import chain
-
 from bridge.admin.context import JournalContext
 from bridge.admin.fenced_commit import cursors_in_use
 from bridge.admin.progress import ProgressCallback
-from bridge.core.model.rows import EncodedRowKey, persistence_id_text
+from bridge.core.model.rows import EncodedRowKey
 from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
 from bridge.ops.projection.journal_events import JournalEvents
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.projections.spec import ProjectionSpec
 from bridge.reconcile.history import History
 from bridge.reconcile.selection import EventFilter
-from bridge.reconcile.topics import read_records
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import shown_key
 
@@ -77,15 +72,14 @@ class JournalCut:
             context,
             EventFilter(tags=self._tags),
             events.spool,
+            events.index,
             events.counts,
             self._refusal,
-            only_published=True,
+            cut={tp: log.end for tp, log in self._logs.items()},
             includes_marked=True,
             if_unknown=self._if_unknown,
         )
         history.read(progress)
-        spans = context.whole_topics(self._topics)
-        events.add_records(read_records(context.brokers.settings, spans, progress=progress))
 
         # Until then the cursors have not passed the rows that it leaves to the former producer.
         cut_over = CutOver.from_notes(history.ledger.notes)
@@ -94,12 +88,10 @@ class JournalCut:
                 "its cut-over has not finished", "run `bridge cut-over` again first"
             )
 
-        published = chain(events.published(), self._left_to_producer(cut_over))
-        deleted = _first_deleted(events.spool.without_row(published), history.ledger)
         needs_all = self._projection.start != "earliest-available"
         if needs_all:
-            self._require_none_deleted(events, deleted)
-            self._require_no_deleter(cut_over)
+            self._require_none_deleted(events, history.first_deleted)
+            self._require_no_deleter(history, cut_over)
 
         events.leave_to_workers()
         history.restore_order()
@@ -116,11 +108,6 @@ class JournalCut:
         has_poller = bool(self._topics) and self._context.journal.replaces_poller
         return has_records or has_poller or not used.isdisjoint(self._topics)
 
-    def _left_to_producer(self, cut_over: CutOver | None) -> Iterator[EncodedRowKey]:
-        for event in cut_over.events() if cut_over else ():
-            if event.topic in self._topics:
-                yield event.persistence_id, event.sequence_nr
-
     def _require_none_deleted(self, events: JournalEvents, deleted: EncodedRowKey | None) -> None:
         is_event_store = self._context.journal.effective_layout.sequence_nr is not None
         if is_event_store and (first := events.spool.without_start()):
@@ -134,13 +121,10 @@ class JournalCut:
                 f"`bridge verify` lists the latter; run this again, or {_ACCEPT_LOSS}",
             )
 
-    def _require_no_deleter(self, cut_over: CutOver | None) -> None:
+    def _require_no_deleter(self, history: History, cut_over: CutOver | None) -> None:
         """Refuse a table that may lack rows of which no record of the relay is left."""
-        journal, names = self._context.journal, self._context.names
-        had_producer = journal.replaces_poller or cut_over is not None
-        has_expired = any(log.start > 0 for log in self._logs.values())
-        is_compacted = any(map(names.is_compacted, self._topics))
-        if journal.delete_after_ms is not None and (had_producer or has_expired or is_compacted):
+        journal = self._context.journal
+        if journal.delete_after_ms is not None and (history.may_lack_records or cut_over):
             raise self._unproven("`delete_after_ms` is set, and the topics do not show all events")
 
         # A poller that keeps its rows has a mark or a cut-over.
@@ -174,11 +158,3 @@ class JournalCut:
             f"nothing was changed; {hint}",
             code="command-refused",
         )
-
-
-def _first_deleted(keys: Iterable[EncodedRowKey], ledger: ParkedLedger) -> EncodedRowKey | None:
-    """Return one of these events, unless a restore of the journal is known to have lost them."""
-    for pid, number in keys:
-        if not ledger.has_lost(persistence_id_text(pid), number):
-            return pid, number
-    return None

@@ -1,5 +1,6 @@
 """The events that a rebuild applies from one journal, as the records that a worker would get."""
 
+import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
@@ -18,21 +19,18 @@ from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.projections.worker.ports import PartitionId
 from bridge.reconcile.history import HistoryCounts
+from bridge.reconcile.index import Index, Origin, RecordEntry
 from bridge.reconcile.journal_rows import event_id_of, id_column
 from bridge.reconcile.resend import RowSpool, key_of
-from bridge.reconcile.temp_database import TempDatabase
-from bridge.reconcile.topics import TopicRecord
 
 __all__ = ["JournalEvents"]
 
-_TABLES = """
-CREATE TABLE records (
-  pid BLOB, seq INTEGER, topic TEXT, is_later INTEGER, part INTEGER, at INTEGER, late INTEGER,
-  PRIMARY KEY (pid, seq, topic, is_later)) WITHOUT ROWID;
-CREATE TABLE others (key BLOB, event_id INTEGER);
-CREATE TABLE applied (
-  topic TEXT, part INTEGER, pid BLOB, seq INTEGER, time INTEGER, row_id TEXT, event_id INTEGER);
-"""
+_APPLIED = """CREATE TABLE applied (
+  topic TEXT, part INTEGER, pid BLOB, seq INTEGER, time INTEGER, row_id TEXT, event_id INTEGER)"""
+_FOREIGN = (
+    f"FROM records WHERE origin = {Origin.FOREIGN:d} AND topic IN (SELECT value FROM json_each(?))"
+)
+_LATER = f"origin = {Origin.LATER:d} ORDER BY late DESC, sequence_nr DESC"
 _HEADS = """
 SELECT pid, max(seq), max(time) FROM applied WHERE (topic, part) = (?, ?) GROUP BY pid
 """
@@ -42,15 +40,16 @@ _PAGE_BYTES = 8 * 1024 * 1024
 _ANY_SIZE = 2**31 - 1
 
 
-class JournalEvents(TempDatabase):
+class JournalEvents:
     """Holds rows, and encodes them when they are taken out.
 
     Args:
         tags: those of the projection.
-        logs: the partitions of its topics. Their high watermarks are the cut.
+        logs: the partitions of its topics.
         id_header: see `JournalTraits`.
 
     Attributes:
+        spool, index, counts: for a `History` to fill.
         count: the number of events to apply, once they are in order.
     """
 
@@ -61,7 +60,6 @@ class JournalEvents(TempDatabase):
         logs: Mapping[PartitionId, LogRange],
         id_header: str,
     ) -> None:
-        super().__init__(_TABLES)
         self._context = context
         self._topic_by_tag = {tag: context.names.of_tag(tag) for tag in tags}
         self._logs = logs
@@ -69,61 +67,47 @@ class JournalEvents(TempDatabase):
         self._id_column = id_column(context)
         self._schema_ids = schema_ids_of(context.config, context.name, read_only=True)
         self._encoder = cache(self._new_encoder)
+        self._topics = json.dumps(list(self._topic_by_tag.values()))
         self.spool = RowSpool()
+        self.index = Index()
         self.counts = HistoryCounts()
         self.count = 0
+        self.index.execute(_APPLIED)
 
     def close(self) -> None:
+        """Delete the temporary files."""
         if self._schema_ids is not None:
             self._schema_ids.close()
         self.spool.close()
-        super().close()
-
-    def add_records(self, records: Iterable[TopicRecord]) -> None:
-        """Add the records of the topics. Of an event's repetitions, the first counts."""
-        for record in records:
-            if record.key is None or record.sequence_nr is None:
-                self._rows("INSERT INTO others VALUES (?, ?)", (record.key or b"", record.event_id))
-                continue
-            log = self._logs.get(record[:2])
-            is_later = log is None or record.offset >= log.end
-            event = record.key, record.sequence_nr, record.topic, is_later
-            values = *event, record.partition, record.offset, record.late
-            self._rows("INSERT OR IGNORE INTO records VALUES (?, ?, ?, ?, ?, ?, ?)", values)
+        self.index.close()
 
     def count_foreign_keys(self) -> int:
-        """Count the keys of the records that no relay has written."""
-        return int(self._rows("SELECT count(DISTINCT key) FROM others")[0][0])
+        """Count the keys of the records that no relay has written. A missing key counts as one."""
+        query = f"SELECT count(*) FROM (SELECT DISTINCT pid {_FOREIGN})"
+        [(count,)] = self.index.select(query, self._topics)
+        return int(count)
 
     def count_foreign_without_row(self) -> int:
         """Count the event ids in Debezium's records that no event in order has."""
-        ids = "SELECT event_id FROM others EXCEPT SELECT event_id FROM applied"
-        return int(self._rows(f"SELECT count(event_id) FROM ({ids})")[0][0])
+        ids = f"SELECT event_id {_FOREIGN} EXCEPT SELECT event_id FROM applied"
+        [(count,)] = self.index.select(f"SELECT count(event_id) FROM ({ids})", self._topics)
+        return int(count)
 
-    def published(self) -> Iterator[EncodedRowKey]:
-        """Yield the events that have a record before the cut."""
-        return self._select("SELECT pid, seq FROM records WHERE NOT is_later")
-
-    def earlier_record(self, key: EncodedRowKey, topic: str) -> tuple[int, int, int] | None:
-        """Return the partition, offset and lateness of an event's record, if it is retained."""
-        query = (
-            "SELECT part, at, late FROM records WHERE (pid, seq, topic, is_later) = (?, ?, ?, 0)"
-        )
-        return next(iter(self._rows(query, (*key, topic))), None)
+    def earlier_record(self, key: EncodedRowKey, topic: str) -> RecordEntry | None:
+        """Return an event's first record before the cut, if one is retained."""
+        return next(iter(self.index.records_of((topic, *key))), None)
 
     def leave_to_workers(self) -> None:
         """Remove the events that the workers will apply, from a record after the cut.
 
         A record from before its entity's last applied event must be a duplicate, or it would fail.
         """
-        later = (
-            "SELECT pid, seq, topic, late FROM records WHERE is_later ORDER BY late DESC, seq DESC"
-        )
-        for pid, number, topic, is_late in self._select(later):
-            row = self.spool.row_of((pid, number))
-            is_taken = row is not None and self._topic_of(row) == topic
-            if is_taken and (is_late or self.spool.is_last((pid, number))):
-                self.spool.remove((pid, number))
+        for record in self.index.records(_LATER):
+            key = record.pid, record.sequence_nr
+            row = self.spool.row_of(key)
+            is_taken = row is not None and self._topic_of(row) == record.topic
+            if is_taken and (record.late or self.spool.is_last(key)):
+                self.spool.remove(key)
 
     def put_in_order(self) -> str | None:
         """Sort the events, and try to encode them; return why one has no record, if so."""
@@ -133,8 +117,8 @@ class JournalEvents(TempDatabase):
             if problem := next((one.problem for one in encoded if one.problem), None):
                 return problem
             entries = map(self._entry, rows, (one.records[0] for one in encoded))
-            self._insert("INSERT INTO applied VALUES (?, ?, ?, ?, ?, ?, ?)", entries)
-        self._rows("CREATE INDEX applied_to ON applied (topic, part, pid)")
+            self.index.execute_each("INSERT INTO applied VALUES (?, ?, ?, ?, ?, ?, ?)", entries)
+        self.index.sort("applied", "topic, part, pid")
         return None
 
     def records(self, offset: int, limit: int) -> list[InboundRecord]:
@@ -145,11 +129,13 @@ class JournalEvents(TempDatabase):
 
     def heads(self, tp: PartitionId) -> Iterator[tuple[bytes, int, int]]:
         """Yield the entities of a partition, each with its last number and latest time there."""
-        return self._select(_HEADS, tp)
+        return self.index.select(_HEADS, *tp)
 
     def row_ids(self, tp: PartitionId) -> Iterator[tuple[bytes, int, str | None]]:
         """Yield the entity, the number and the row's id of each event of a partition."""
-        return self._select("SELECT pid, seq, row_id FROM applied WHERE (topic, part) = (?, ?)", tp)
+        return self.index.select(
+            "SELECT pid, seq, row_id FROM applied WHERE (topic, part) = (?, ?)", *tp
+        )
 
     def _entry(self, row: JournalRow, record: OutboundRecord) -> tuple[object, ...]:
         row_id = dict(with_user_headers(row).metadata).get(self._id_header)

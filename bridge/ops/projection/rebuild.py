@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from functools import partial
 from itertools import chain, islice
@@ -77,7 +77,7 @@ def read_journals(
         for name, traits in journal_traits(config).items():
             context = JournalContext(config, name, brokers_of(config))
             events = JournalEvents(context, projection.tags, cut.logs, traits.id_header)
-            spools[name] = stack.enter_context(events)
+            spools[name] = stack.enter_context(closing(events))
             JournalCut(projection, context, cut, if_unknown).read_into(events, progress)
         # A poller's rows may belong in topics that the relay has yet to create.
         if not any(events.count for events in spools.values()):
@@ -256,14 +256,13 @@ class JournalReplays:
     def had_passed(
         self,
         topic: str,
-        partition: int,
+        partition: int,  # noqa: ARG002
         event: IncomingEvent,
         head: int | None,
     ) -> bool:
         if record := self._spool.earlier_record((event.key.entity, event.sequence_nr), topic):
-            partition, offset, late = record
-            recorded = event._replace(offset=offset, late=bool(late))
-            return self._replays.had_passed(topic, partition, recorded, head)
+            recorded = event._replace(offset=record.offset, late=bool(record.late))
+            return self._replays.had_passed(topic, record.partition, recorded, head)
         if topic in self._with_expired_entities and (head is None or topic in self._intact):
             return True
         return head is not None and event.sequence_nr <= head

@@ -22,12 +22,11 @@ from bridge.kafka.acl.required import replay_transactional_id
 from bridge.kafka.factory import topic_names
 from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.record_formats import schema_ids_of
-from bridge.ops.replay.deleted_events import PublishedEvents
 from bridge.ops.replay.report import ReplayCounts
 from bridge.reconcile.history import History
+from bridge.reconcile.index import Index
 from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.selection import EventFilter
-from bridge.reconcile.topics import read_records
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import shown_key
 from bridge.relay.shard_factory import BATCH_BYTES
@@ -35,6 +34,7 @@ from bridge.relay.shard_factory import BATCH_BYTES
 __all__ = ["Replay"]
 
 _HEADER = ("bridge_replay", "true")
+_SENT = "SELECT pid, sequence_nr FROM records WHERE topic = ? AND sequence_nr IS NOT NULL"
 
 
 class Replay:
@@ -95,32 +95,26 @@ class Replay:
     def _select(
         self, spool: RowSpool, target: TopicFacts | None, progress: ProgressCallback
     ) -> History:
-        context, counts = self._context, self.counts
-        published = PublishedEvents(context, self._wanted)
-        history = History(
-            context,
-            self._wanted,
-            spool,
-            counts,
-            self._refusal,
-            includes_marked=self._includes_marked,
-            if_unknown=self._if_unknown,
-            target=self._topic,
-        )
-        history.read(progress)
-        counts.unmatched_keys = history.selection.unmatched_keys()
-        counts.unmatched_tags = history.selection.unmatched_tags()
-        if not history.is_known_whole:
-            counts.deleted = sum(1 for _ in spool.without_row(published.keys(progress)))
-        deletes_rows = counts.deleted > 0 or context.journal.delete_after_ms is not None
-        counts.may_lack_more = deletes_rows and published.may_lack_events
-        history.restore_order()
-        spans = context.whole_topics([self._topic])
-        settings = context.brokers.settings
-        records = read_records(settings, spans, progress=progress, source=context.source)
-        sent = ((r.key or b"", r.sequence_nr) for r in records if r.sequence_nr is not None)
+        counts = self.counts
         is_compacted = target is not None and "compact" in target.cleanup_policy
-        self.counts.already_sent = spool.drop(sent, with_earlier=is_compacted)
+        with Index() as index:
+            history = History(
+                self._context,
+                self._wanted,
+                spool,
+                index,
+                counts,
+                self._refusal,
+                includes_marked=self._includes_marked,
+                if_unknown=self._if_unknown,
+                target=self._topic,
+            )
+            history.read(progress)
+            history.restore_order()
+            counts.unmatched_keys = history.selection.unmatched_keys()
+            counts.unmatched_tags = history.selection.unmatched_tags()
+            sent = index.select(_SENT, self._topic)
+            counts.already_sent = spool.drop(sent, with_earlier=is_compacted)
         if key := spool.overtaken():
             why = f"the topic lacks event {shown_key(key)}, but has a later one of that key"
             raise self._refusal(why, "replay to a new topic, so that the key's order is kept")

@@ -1,6 +1,7 @@
 """Which events a rebuild applies, and in which order."""
 
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from operator import attrgetter
 from pathlib import Path
 
@@ -10,8 +11,8 @@ from bridge.admin.context import JournalContext
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.ops.projection.journal_events import JournalEvents
+from bridge.reconcile.index import Origin, RecordEntry
 from bridge.reconcile.resend import RowSpool
-from bridge.reconcile.topics import TopicRecord
 from tests.hostile.relays import write_config
 
 
@@ -20,7 +21,7 @@ def events(tmp_path: Path) -> Iterator[JournalEvents]:
     path, journal = tmp_path / "bridge.yaml", {"url": "sqlite:///none.db", "layout": "bridge"}
     write_config(path, app="shop", bootstrap_servers="unused:9092", journal=journal, partitions=1)
     context = JournalContext(load_config(path, {}), "orders")
-    with JournalEvents(context, ["red", "blue"], {}, "") as events:
+    with closing(JournalEvents(context, ["red", "blue"], {}, "")) as events:
         yield events
 
 
@@ -68,8 +69,8 @@ def test_events_that_the_workers_will_apply_are_left_out(
 ) -> None:
     _add(events, *(("a", number, 0) for number in (1, 2, 3)))
     events.spool.finish()
-    events.add_records(
-        TopicRecord(f"shop.{tag}", 0, number, b"a", number, late, None)
+    events.index.add_records(
+        RecordEntry(f"shop.{tag}", b"a", number, late=late, origin=Origin.LATER)
         for number, tag, late in later
     )
     events.leave_to_workers()
