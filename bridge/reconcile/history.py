@@ -35,7 +35,7 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.index import Index, Origin
 from bridge.reconcile.loading import IndexLoader, add_topic_records
-from bridge.reconcile.reinstalled_rows import misplaced_rows
+from bridge.reconcile.reinstalled_rows import last_rows_in_doubt, misplaced_rows
 from bridge.reconcile.resend import RowSpool, key_of
 from bridge.reconcile.selection import EventFilter, RowSelection
 from bridge.reconcile.table_rows import TableRows
@@ -161,18 +161,24 @@ class History:
         self._count_deleted()
 
     def restore_order(self) -> None:
-        """Renumber the rows that a new installation of the trigger has numbered too high."""
-        misplaced = misplaced_rows(self._context, self._spool.events(), self._has_record)
-        for key, number, is_certain in list(misplaced):
+        """Renumber or leave out the rows whose numbers from the trigger do not show their order."""
+        context, spool = self._context, self._spool
+        left_out = 0
+        for key, number, is_certain in list(
+            misplaced_rows(context, spool.events(), self._has_record)
+        ):
             if is_certain or self._if_unknown == "publish":
-                self._spool.renumber(key, number)
-                continue
-            self._spool.remove(key)
-            self._counts.selected -= 1
-            self._counts.unknown_order += 1
-            name = key[0].decode(errors="replace")
-            if len(self._doubtful_keys) < _EXAMPLES and name not in self._doubtful_keys:
-                self._doubtful_keys.append(name)
+                spool.renumber(key, number)
+            else:
+                spool.remove(self._doubted(key))
+                left_out += 1
+
+        # A read model would keep an order that the former producer's consumers never saw.
+        if self._only_published and self._if_unknown != "publish":
+            in_doubt = map(self._doubted, last_rows_in_doubt(context, spool, self._has_record))
+            left_out += spool.drop(in_doubt, with_earlier=True)
+        self._counts.selected -= left_out
+        self._counts.unknown_order += left_out
 
     def require_decided(self, verb: str) -> None:
         """Refuse rows in doubt, unless there is a decision. `verb` says what the command does."""
@@ -184,6 +190,13 @@ class History:
                 f"add `--if-unknown publish`, which {verb} them in the backfill's order and may so "
                 "reorder a key's events, or `--if-unknown skip`, which leaves them out",
             )
+
+    def _doubted(self, key: EncodedRowKey) -> EncodedRowKey:
+        """Keep the key as an example, and return it."""
+        name = key[0].decode(errors="replace")
+        if len(self._doubtful_keys) < _EXAMPLES and name not in self._doubtful_keys:
+            self._doubtful_keys.append(name)
+        return key
 
     def _pages(self, progress: ProgressCallback) -> Iterator[tuple[Sequence[JournalRow], bool]]:
         """Yield all rows, and whether they are in commit order."""

@@ -1,22 +1,23 @@
-"""Put back in order the rows that a new installation of the trigger has numbered too high.
+"""Find the rows whose numbers from an installation of the trigger do not show their order.
 
-The re-anchor after that installation gives each row the number of its record. A row whose record
+The re-anchor after a new installation gives each row the number of its record. A row whose record
 had expired or was compacted away gets a new, high number. Sorted by that, it would follow its key's
 later events.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from bridge.admin.context import JournalContext
 from bridge.core.compare.answer import Answer
-from bridge.core.compare.order import is_later
+from bridge.core.compare.order import OrderFacts, is_later
 from bridge.core.model.rows import EncodedRowKey
-from bridge.journals.registry import renumbering_of
+from bridge.journals.registry import renumbering_of, trigger_numbers_events
+from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.row_order import RowOrder
 
-__all__ = ["MisplacedRow", "misplaced_rows"]
+__all__ = ["MisplacedRow", "last_rows_in_doubt", "misplaced_rows"]
 
 _SUBSTITUTE_SHIFT = -(10**14)
 """Puts a trigger's number below all published ones, and above the substitutes of marked rows."""
@@ -62,3 +63,30 @@ def misplaced_rows(
             is_listed_earlier = stored < (stored_number(kept[-1]) or 0)
             substitute = stored + _SUBSTITUTE_SHIFT if is_listed_earlier else number
             yield MisplacedRow((pid, number), substitute, is_certain=answers == {Answer.NO})
+
+
+def last_rows_in_doubt(
+    context: JournalContext, spool: RowSpool, has_record: Callable[[EncodedRowKey], bool]
+) -> Iterator[EncodedRowKey]:
+    """Yield each key's last row without a record that is not known to follow the one before it.
+
+    `bridge init` numbers the rows that it finds, even if no column shows their order.
+    """
+    layout = context.journal.effective_layout
+    if layout.id or not trigger_numbers_events(context.config, context.name):
+        return
+    order = RowOrder(context)
+
+    def facts(key: EncodedRowKey) -> OrderFacts:
+        row = spool.row_of(key) if layout.timestamp else None
+        return order.of_number(key[1], row.timestamp_ms if row else None)
+
+    for _, of_key in groupby(spool.events(), lambda event: event[0]):
+        listed = (
+            key for key in of_key if key[1] > 0 and order.of_number(key[1], None).predates_init
+        )
+        pairs = pairwise(key for key in listed if not has_record(key))
+        doubtful = [
+            key for before, key in pairs if is_later(facts(key), facts(before)) is not Answer.YES
+        ]
+        yield from doubtful[-1:]

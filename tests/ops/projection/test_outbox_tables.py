@@ -280,3 +280,17 @@ def test_after_a_cut_over(tmp_path, database_url, kafka, app, monkeypatch, log, 
     _drain(outbox)
     model.catch_up()
     assert model.values == {"a": [1, 2, 4, 6, 8], "b": [3, 7], "c": [5], "d": [9]}
+
+
+@_READERS
+def test_debeziums_rows_in_an_unknown_order(tmp_path, database_url, kafka, app, monkeypatch, log):
+    outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=True)
+    outbox.configure({"columns": {}, "ordering": "wal" if log else "auto"})
+    model = _Model(outbox.bridge, "order", monkeypatch)
+    outbox.connector_publishes(outbox.write("aab"))
+    outbox.bridge.call("init")
+    outbox.write("a")
+    outbox.counts("--past-init")
+    assert "2 rows is unknown; their keys include ['a']" in model.refusal()
+    model.rebuild("--if-unknown", "skip")
+    assert model.values == {"a": [4], "b": [3]}
