@@ -54,6 +54,6 @@ def explain_by_deletions(
     Args:
         with_rows: see `VerifySource.purged`.
     """
-    index.sort_by_number()
+    index.sort("records", "pid, sequence_nr")
     index.execute_each(_PURGED, source.purged(entities, with_rows=with_rows))
     index.execute_each(_DELETED, source.kept_from(entities))

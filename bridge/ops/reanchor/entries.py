@@ -54,21 +54,25 @@ class RowEntries:
         self._foreign_id = id_column(context) if has_connector else None
         self._has_ids = context.journal.is_outbox_from_log
         self._is_timed = _rows_with_times(context, trigger)
-        self._columns = [_COLUMNS, "by_id_alone"]
-        self._columns += [ID_COLUMNS] if self._has_ids else []
-        self._columns += ["foreign_id"] if has_connector else []
+        self._columns = [*_COLUMNS.split(", "), "by_id_alone"]
+        if self._has_ids:
+            self._columns += ID_COLUMNS.split(", ")
+        if has_connector:
+            self._columns.append("foreign_id")
 
     def add_journal(self, index: Index, start: Cursor) -> None:
         """Add the rows after a cursor, except discarded ones. A parked row is `PENDING`."""
         is_compacted = bool(self._context.names.compacted)
-        columns = [*self._columns, _FLAG_COLUMNS, *[_ORDER_COLUMNS] * is_compacted]
+        columns = [*self._columns, _FLAG_COLUMNS]
+        if is_compacted:
+            columns.append(_ORDER_COLUMNS)
         index.add("rows", ", ".join(columns), self._entries(start, with_order=is_compacted))
 
     def entry_of(self, row: JournalRow, rank: int, topic: str) -> RowEntry:
         """Describe a row that is about to be published; an `EntryMaker`."""
         time_ms = None if topic == NO_TOPIC else row.timestamp_ms
         values: tuple[Any, ...] = topic, rank, 0, *self._fields(row, time_ms)
-        return RowEntry(**dict(zip(", ".join(self._columns).split(", "), values, strict=True)))
+        return RowEntry(**dict(zip(self._columns, values, strict=True)))
 
     def _entries(self, start: Cursor, *, with_order: bool) -> Iterator[tuple[object, ...]]:
         context, ledger, trigger = self._context, self._ledger, self._trigger

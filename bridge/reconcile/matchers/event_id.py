@@ -24,7 +24,8 @@ from bridge.reconcile.matchers.number import mark_taken
 
 __all__ = ["Candidate", "Scope", "likeliest_candidates", "match_by_event_id"]
 
-_IN_OWN_TOPIC = "records.topic = rows.topic"
+# The plus keeps SQLite from the index by topic, in which it would scan all of an entity's records.
+_IN_OWN_TOPIC = "+records.topic = rows.topic"
 _IS_RELAYED = f"origin IN ({Origin.TOPIC:d}, {Origin.LATER:d})"
 
 
