@@ -20,7 +20,6 @@ from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
 
 if TYPE_CHECKING:
-    from bridge.ops.cut_over.poller.report import PollerReport
     from bridge.ops.cut_over.report import CutOverReport
     from bridge.reconcile.verdict import IfUnknown
 
@@ -130,7 +129,7 @@ def cut_over(
 
 
 def _print_result(
-    journal: str, result: str, report: "CutOverReport | PollerReport | None", *, as_json: bool
+    journal: str, result: str, report: "CutOverReport | None", *, as_json: bool
 ) -> None:
     if as_json:
         shown = {"journal": journal, "result": result, **(report.as_dict() if report else {})}

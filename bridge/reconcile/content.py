@@ -7,6 +7,8 @@ from functools import lru_cache
 from hashlib import blake2b
 from typing import NamedTuple, Self
 
+from confluent_kafka import Message
+
 from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
@@ -14,6 +16,7 @@ from bridge.envelope.formats.transforms import TRACE_HEADERS
 from bridge.envelope.headers import Header
 from bridge.envelope.records import TopicFacts
 from bridge.kafka.canonical_content import CanonicalContent, is_trace_header
+from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 
 __all__ = [
@@ -66,8 +69,8 @@ class Digests(NamedTuple):
 
     partition: int
     key: int
-    value: int
-    headers: int
+    value: int | None
+    headers: int | None
 
     def differences(self, other: "Digests") -> Part:
         """Return the parts that differ."""
@@ -152,6 +155,10 @@ class ContentRules(NamedTuple):
         # By name alone, so that the values of a repeated header keep their order.
         kept.sort(key=lambda header: header[0])
         return ComparedRecord(partition, key, value, kept)
+
+    def reduce_message(self, partition: int, message: Message) -> ComparedRecord:
+        """Like `reduce`, for a record that was read from a topic."""
+        return self.reduce(partition, message.key(), message.value(), headers_of(message))
 
     def in_form(self, ours: ComparedRecord, form: str) -> ComparedRecord:
         """Return the parts of the relay's record that must equal a record of this form."""

@@ -1,25 +1,21 @@
 """Execute a cut-over, once the connector or the poller has stopped."""
 
 import time
-from collections.abc import Collection
-from contextlib import closing
+from contextlib import ExitStack
 from dataclasses import replace
 
 from bridge.admin.context import JournalContext
 from bridge.admin.cursor_reset import CursorReset
 from bridge.config import Config
-from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import POLLER_NOTE, CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import SetupError
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.consume.ranges import OffsetRanges
+from bridge.ops.cut_over.connector.plan import ConnectorPlan, connector_record
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
-from bridge.ops.cut_over.poller.detection import is_from_poller
+from bridge.ops.cut_over.poller.detection import is_from_poller, named_topics
 from bridge.ops.cut_over.poller.plan import PollerPlan
-from bridge.ops.cut_over.poller.rows import named_topics
-from bridge.reconcile.later_records import read_journal_records
-from bridge.reconcile.topics import TopicRecord, read_records, tag_topics
+from bridge.reconcile.topics import read_records
 from bridge.reconcile.verdict import IfUnknown
 
 __all__ = ["CutOverCommand", "is_cut_over"]
@@ -37,7 +33,7 @@ def is_cut_over(config: Config, journal: str) -> bool:
     found = CutOver.from_notes(context.ledger().notes)
     if found is None or not found.finished:
         return False
-    return _connector_record(context, found) is None
+    return connector_record(context, found) is None
 
 
 class CutOverCommand(CursorReset):
@@ -80,15 +76,19 @@ class CutOverCommand(CursorReset):
             )
         choices = Choices(past_init, if_unknown, backfill, accept_differences)
         self._plan = self._make_plan(ledger, choices)
+        with ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            self._plan.compare()
+            on_failure.pop_all()
         self._quiet_until = time.monotonic() + quiet_period_s
         self.report = self._plan.report
-        self.producer = "poller" if isinstance(self._plan, PollerPlan) else "connector"
+        self.producer = self._plan.producer
 
     def check(self) -> None:
         """Raise `OperatorError` if records differ, the connector writes, or events may be lost."""
         self._plan.require_same_records()
         time.sleep(max(0.0, self._quiet_until - time.monotonic()))
-        self._require_stopped("is still running", self._start.cursor)
+        self._require_stopped("is still running", has_cursors=False)
         self._plan.require_safe()
 
     def run(self) -> None:
@@ -102,68 +102,34 @@ class CutOverCommand(CursorReset):
         origin = {POLLER_NOTE: b"true"} if isinstance(self._plan, PollerPlan) else {}
         self._begin(origin | self._plan.cut_over.notes())
         # That has fenced any other copy of this command, whose records the plan would lack.
-        spans = self._later_spans()
+        spans = self._plan.later_spans()
         later = read_records(self._context.brokers.settings, spans, source=self._context.source)
         if not all(record.is_foreign for record in later):
             hint = _STOP_IT.format(self.producer)
             raise refusal(self._context.name, "its topics were written to meanwhile", hint)
         self._publish(self._plan.row_filter)
-        self._require_stopped("ran during the cut-over, so events may be duplicated")
+        self._require_stopped(
+            "ran during the cut-over, so events may be duplicated", has_cursors=True
+        )
         self._finish(replace(self._plan.cut_over, finished=True).notes())
 
     def close(self) -> None:
         """Delete the temporary index."""
         self._plan.close()
 
-    def _make_plan(self, ledger: ParkedLedger, choices: Choices) -> CutOverPlan | PollerPlan:
+    def _make_plan(self, ledger: ParkedLedger, choices: Choices) -> CutOverPlan:
         context, start = self._context, self._start.cursor
         if context.journal.replaces_poller_without_mark:
             named = named_topics(context, start)
             if is_from_poller(context, ledger.notes, named):
                 return PollerPlan(context, start, ledger, choices, named)
-        with closing(context.open_health()) as health:
-            active_slots = health.other_log_readers()
-        plan = CutOverPlan(context, start, ledger, choices)
-        plan.report.active_slots = active_slots
-        return plan
+        return ConnectorPlan(context, start, ledger, choices)
 
-    def _later_spans(self) -> OffsetRanges:
-        named = self._plan.row_topics if isinstance(self._plan, PollerPlan) else None
-        return _spans_after(self._context, self._plan.cut_over, named)
-
-    def _require_stopped(self, why: str, start: Cursor | None = None) -> None:
-        if isinstance(self._plan, PollerPlan):
-            at = self._plan.poller_record(self._later_spans())
-        else:
-            record = _connector_record(self._context, self._plan.cut_over, start)
-            at = record[:3] if record else None
-        if at is not None:
+    def _require_stopped(self, why: str, *, has_cursors: bool) -> None:
+        if at := self._plan.later_record(has_cursors=has_cursors):
             topic, partition, offset = at
             what = f"the {self.producer} {why}: it has just written {topic}[{partition}]@{offset}"
             raise refusal(self._context.name, what, _STOP_IT.format(self.producer))
-
-
-def _connector_record(
-    context: JournalContext, cut_over: CutOver, start: Cursor | None = None
-) -> TopicRecord | None:
-    """Return a record that the connector has written since a cut-over, if there is one."""
-    spans = _spans_after(context, cut_over)
-    for record in read_journal_records(context, cut_over, spans, start=start):
-        if record.sequence_nr is None and not record.is_foreign:
-            return record
-    return None
-
-
-def _spans_after(
-    context: JournalContext, cut_over: CutOver, named: Collection[str] | None = None
-) -> OffsetRanges:
-    """Return the offsets above those of a cut-over; see `journal_topics` for `named`."""
-    names = context.names
-    return {
-        at: (max(begin, cut_over.end(*at)), end)
-        for at, (begin, end) in tag_topics(context, named)[1].items()
-        if names.routes_to(at[0])
-    }
 
 
 def _reading_everything(config: Config, name: str) -> Config:

@@ -195,6 +195,20 @@ def test_a_compacted_topic_keeps_the_newer_state(tmp_path, database_url, kafka, 
 
 
 @pytest.mark.slow
+def test_publishing_unknown_rows_restores_no_older_state(tmp_path, database_url, kafka, app):
+    settings = {"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"}
+    outbox = LastIdOutbox(tmp_path, database_url, kafka.bootstrap_servers, app, settings)
+    outbox.configure_for(log=True, more={"topics": COMPACTED | {"compacted": outbox.topic}})
+    outbox.commit("aa")
+    outbox.send()
+    outbox.sql("UPDATE outbox SET created_at = now() + interval '1 hour' WHERE id = 1")
+    outbox.bridge.call("init")
+
+    assert outbox.report("--if-unknown", "publish")["unknown_record"] == 1
+    assert outbox.published() == [1, 2]
+
+
+@pytest.mark.slow
 def test_an_interrupted_cut_over_is_resumed_and_a_later_repair_repeats_nothing(outbox, monkeypatch):
     outbox.configure_for(log=False, columns={"headers": ["id"]})
     outbox.skip("a", later="ab")

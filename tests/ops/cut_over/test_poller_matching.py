@@ -5,17 +5,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.config import Config
-from bridge.core.compare.order import OrderFacts
-from bridge.ops.cut_over.poller.index import PollerIndex
+from bridge.ops.cut_over.outcome import RowOutcome, outcome_of
+from bridge.ops.cut_over.poller.evidence import PollerEvidence
 from bridge.ops.cut_over.poller.report import PollerReport
-from bridge.ops.cut_over.poller.verdict import (
-    PolledRow,
-    RowEvidence,
-    RowVerdict,
-    TruncatedPartition,
-    verdict_of,
-)
-from bridge.reconcile.content import ContentRules, digest
+from bridge.reconcile.content import ContentRules
+from bridge.reconcile.index import Index, Pairing, RowEntry
+from bridge.reconcile.matchers.content import foreign_entry, match_by_content
 
 _COLUMNS = {"id": "id", "persistence_id": "k", "payload": "body", "tags": "t", "sent": False}
 _JOURNAL = {"url": "postgresql://db/shop", "layout": "custom", "table": "o", "columns": _COLUMNS}
@@ -27,8 +22,8 @@ _NOW_MS, _MINUTE_MS = 1_700_000_000_000, 60_000
 _DAY_MS = 1_440 * _MINUTE_MS
 _FIRST_PARTITION = {("t", 0): None}
 
-SENT, WAITING, SKIPPED = RowVerdict.SENT, RowVerdict.WAITING, RowVerdict.SKIPPED
-UNKNOWN, SUPERSEDED = RowVerdict.UNKNOWN, RowVerdict.SUPERSEDED
+SENT, WAITING, SKIPPED = RowOutcome.PRESENT, RowOutcome.MISSING, RowOutcome.OVERTAKEN
+UNKNOWN, SUPERSEDED = RowOutcome.EXPIRED, RowOutcome.SUPERSEDED
 
 
 def _content(event, headers=()):
@@ -43,18 +38,24 @@ def _verdicts(rows, records, *, truncated=None, compacted=False, times=None, has
     Args:
         times: of the rows, by their index.
     """
-    with PollerIndex(_RULES) as index:
+    with Index() as index:
         for offset, event in enumerate(records.split()):
-            index.add_record(("t", int(event[0] == "b"), offset), _NOW_MS, _content(event))
+            theirs = _content(event)._replace(partition=int(event[0] == "b"))
+            index.add_records([foreign_entry("t", offset, theirs, _NOW_MS)])
         for number, event in enumerate(rows.split()):
             key, time_ms = event[:1].encode(), (times or {}).get(number)
-            order = OrderFacts.of_listed(number, time_ms, has_rising_id=has_ids)
-            row = PolledRow("t", key, number, number, None, digest(key), int(key == b"b"), time_ms)
-            row = row._replace(is_tombstone=event.endswith("="), order=order)
-            index.add_row(row, _content(event))
-        index.summarize()
-        found = index.evidence(truncated or {}, ["t"] if compacted else [])
-        return [verdict_of(row, evidence) for row, evidence in found]
+            row = RowEntry("t", key, number, position=number, key=key, partition=int(key == b"b"))
+            row = row._replace(time_ms=time_ms, order_time_ms=time_ms, predates_init=True)
+            row = row._replace(is_tombstone=event[-1] == "=", rising_id=number if has_ids else None)
+            index.add_rows([match_by_content(index, _RULES, row, _content(event))])
+        poller = PollerEvidence(index, truncated or {}, ["t"] if compacted else [])
+        return [_outcome(poller, row) for row in index.rows("true ORDER BY rowid")]
+
+
+def _outcome(poller, row):
+    if row.pairing == Pairing.SAME:
+        return SENT
+    return poller.refine(row, outcome_of(row, poller.of(row), backfill=True))
 
 
 def test_an_unsent_row_before_a_sent_one_was_skipped_and_a_later_one_waits():
@@ -71,7 +72,7 @@ def test_a_repeated_record_accounts_for_no_other_row():
 
 def test_a_record_that_is_older_than_its_equal_row_proves_nothing():
     found = _verdicts("a=1 a=1", "a=1 a=1", times={1: _NOW_MS + _MINUTE_MS})
-    assert found == [SENT, RowVerdict.UNKNOWN_RECORD]
+    assert found == [SENT, RowOutcome.UNKNOWN_ID]
 
 
 def test_the_key_counts_only_if_the_record_has_one():
@@ -130,9 +131,9 @@ def test_a_raised_retention_does_not_turn_an_expired_record_into_a_skipped_row()
 
 
 def test_a_row_since_init_waits_even_if_its_topic_was_emptied():
-    emptied = TruncatedPartition(None, None, is_presumed=True)
-    row = PolledRow("t", b"a", 9, 9, order=OrderFacts(predates_init=False))
-    assert verdict_of(row, RowEvidence(truncated=[emptied])) == WAITING
+    row = RowEntry("t", b"a", 9, position=9, predates_init=False)
+    with Index() as index:
+        assert _outcome(PollerEvidence(index, _FIRST_PARTITION, []), row) == WAITING
 
 
 def test_a_table_without_an_order_shows_neither_skipped_rows_nor_retained_ones():
@@ -142,7 +143,7 @@ def test_a_table_without_an_order_shows_neither_skipped_rows_nor_retained_ones()
 
 def test_a_row_that_may_have_been_rewritten_is_not_called_skipped():
     found = _verdicts("a=1 a=new c=3 a=4 a=5", "a=1 a=old a=4")
-    assert found == [SENT, RowVerdict.UNKNOWN_RECORD, SKIPPED, SENT, WAITING]
+    assert found == [SENT, RowOutcome.UNKNOWN_ID, SKIPPED, SENT, WAITING]
 
 
 def test_the_records_of_deleted_rows_raise_no_doubt():
@@ -157,7 +158,7 @@ def test_a_compacted_topic_gets_no_older_state():
 def test_close_times_do_not_show_which_state_is_older():
     times = {0: _NOW_MS, 1: _NOW_MS + 1}
     found = _verdicts("a=1 a=2", "a=2", compacted=True, times=times, has_ids=False)
-    assert found == [RowVerdict.UNKNOWN_ORDER, SENT]
+    assert found == [RowOutcome.UNKNOWN_ORDER, SENT]
 
 
 def test_a_state_that_has_returned_hides_the_states_between():
@@ -188,7 +189,7 @@ def test_no_sent_row_is_published_and_no_unsent_row_is_left_out(history, deleted
 def test_a_long_list_names_its_first_rows_and_its_last():
     report = PollerReport()
     for number in range(1, 26):
-        report.add(UNKNOWN, PolledRow("t", b"a", number, number, row_id=str(number)))
+        report.add_row(UNKNOWN, RowEntry("t", b"a", number, id_text=str(number)))
     *_, ninth, omitted, last = (line.strip() for line in report.lines())
     assert (ninth, omitted) == ("id 9, key 'a', topic t", "(15 more)")
     assert last == "id 25, key 'a', topic t"

@@ -3,11 +3,21 @@
 from collections.abc import Collection, Mapping
 
 from bridge.admin.context import JournalContext
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import POLLER_NOTE, CutOver, is_connector_record
 from bridge.kafka.consume.tail import last_records
+from bridge.reconcile.journal_rows import rows_from
 from bridge.reconcile.topics import journal_topics
 
-__all__ = ["is_from_poller"]
+__all__ = ["is_from_poller", "named_topics"]
+
+
+def named_topics(context: JournalContext, start: Cursor) -> set[str] | None:
+    """Return the topics that the rows name; None if `topics.name` identifies them."""
+    names = context.names
+    if not names.is_known_by_use_alone:
+        return None
+    return {topic for row, _ in rows_from(context, start) for topic in names.of_tags(row.tags)}
 
 
 def is_from_poller(

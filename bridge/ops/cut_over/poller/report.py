@@ -1,22 +1,57 @@
-"""The counts and the rows that a cut-over from a poller prints."""
+"""The report of a cut-over from a poller."""
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 from typing import Any
 
 from bridge.admin.text import columns
-from bridge.ops.cut_over.poller.verdict import PolledRow, RowVerdict
+from bridge.ops.cut_over.outcome import RowOutcome
+from bridge.ops.cut_over.report import CutOverReport, example_of
+from bridge.reconcile.index import RowEntry
+from bridge.reconcile.report import EXAMPLES, Example, ReportKind
 
 __all__ = ["PollerReport"]
 
-_LISTED = {verdict: 10 for verdict in RowVerdict if verdict.is_unknown} | {
-    RowVerdict.SKIPPED: 1_000,
-    RowVerdict.SUPERSEDED: 10,
-}
-"""How many rows are named. The skipped ones are the operator's lost events, so nearly all are."""
 
-_ALWAYS_SHOWN = (RowVerdict.SENT, RowVerdict.WAITING, RowVerdict.SKIPPED)
+class RowKind(ReportKind):
+    """The key and the description of each `RowOutcome`."""
+
+    PRESENT = ("published", "rows sent by the poller")
+    MISSING = ("pending", "rows waiting: to be published")
+    OVERTAKEN = (
+        "skipped_by_poller",
+        "rows SKIPPED by the poller, which has sent later ones: to be published",
+    )
+    SUPERSEDED = ("superseded", "rows left out: a compacted topic has a newer state of their key")
+    BEFORE_START = ("skipped", "rows left out by `start: now`")
+    EXPIRED = ("unknown", "rows unknown: retention or compaction may have deleted their records")
+    UNKNOWN_ID = ("unknown_record", "rows unknown: a record may be theirs, or another event's")
+    UNKNOWN_ORDER = ("unknown_order", "rows unknown: a compacted topic may end on an older state")
+    RESUMED = ("resumed", "rows published by an earlier run")
+    DUPLICATED = ("duplicated", "rows published twice: the poller ran again after bridge had begun")
+
+
+_UNDECIDED: Mapping[ReportKind, tuple[str, str]] = {
+    RowKind.EXPIRED: (
+        "rows have no record, but retention or compaction may have deleted it",
+        "add `--if-unknown skip` if the poller has sent them, or `--if-unknown publish`, which "
+        "may duplicate them",
+    ),
+    RowKind.UNKNOWN_ID: (
+        "rows may have a record: one of their key equals no row, or an equal one is older than the "
+        "row",
+        "run `bridge check --connect`, and check `columns.timezone`. If the configuration is "
+        "right, add `--if-unknown skip` if the poller has sent them, or else `--if-unknown "
+        "publish`",
+    ),
+    RowKind.UNKNOWN_ORDER: (
+        "rows belong in a compacted topic, and nothing shows which row of their key is the last",
+        "add `--if-unknown skip`, or `--if-unknown publish`. Either may leave an older state, so "
+        "then let the application write each key's current state again",
+    ),
+}
+
+_LISTED = dict.fromkeys((*_UNDECIDED, RowKind.SUPERSEDED), EXAMPLES) | {RowKind.OVERTAKEN: 1_000}
+"""How many rows are named. The skipped ones are the operator's lost events, so nearly all are."""
 
 _NO_IDS = (
     "warning: the trigger does not copy the rows' ids, so a later `bridge cursors reanchor` would "
@@ -25,72 +60,57 @@ _NO_IDS = (
 )
 
 
-@dataclass(slots=True)
-class PollerReport:
-    """The comparison of a table with its poller's records. A row counts once per topic.
+class PollerReport(CutOverReport):
+    """Names the first rows of a kind, and the last.
 
     Attributes:
-        records: the committed records of other producers.
-        repetitions, unmatched: those that repeat a row's record, and those that equal no row.
-        examples: the first rows of a verdict, and the last.
+        unmatched: the records that equal no row.
         lacks_ids: the reader does not return the rows' ids.
         ids: the examples' ids by sequence number, in that case.
     """
 
-    records: int = 0
-    repetitions: int = 0
-    unmatched: int = 0
-    counts: Counter[RowVerdict] = field(default_factory=Counter)
-    examples: dict[RowVerdict, list[PolledRow]] = field(default_factory=dict)
-    lacks_ids: bool = False
-    ids: Mapping[int, str] = field(default_factory=dict)
+    undecided = _UNDECIDED
 
-    def add(self, verdict: RowVerdict, row: PolledRow) -> None:
-        """Count a row, and keep it if it is to be named."""
-        self.counts[verdict] += 1
-        if verdict in _LISTED:
-            rows = self.examples.setdefault(verdict, [])
-            rows[_LISTED[verdict] - 1 :] = [row]
+    def __init__(self) -> None:
+        super().__init__(RowKind)
+        self.unmatched = 0
+        self.lacks_ids = False
+        self.ids: Mapping[int | None, str] = {}
+
+    def add_row(self, outcome: RowOutcome, row: RowEntry) -> None:
+        kind = RowKind[outcome.name]
+        self.add(kind, None)
+        if kind in _LISTED:
+            self._examples[kind][_LISTED[kind] - 1 :] = [example_of(row)]
+
+    def named_numbers(self) -> set[int | None]:
+        """Return the sequence numbers of the examples."""
+        return {row.sequence_nr for kind in RowKind for row in self.examples(kind)}
 
     def lines(self) -> Iterator[str]:
-        """Format the counts, and the rows that need attention."""
-        records = f"{self.repetitions} repeated, {self.unmatched} without a row"
-        rows: list[tuple[object, str]] = [(self.records, f"records in the topics: {records}")]
-        for verdict in RowVerdict:
-            if self.counts[verdict] or verdict in _ALWAYS_SHOWN:
-                rows.append((self.counts[verdict], f"rows {verdict.meaning}"))
-            named = [self._describe(row) for row in self.examples.get(verdict, ())]
-            if named and (omitted := self.counts[verdict] - len(named)):
-                named.insert(-1, f"({omitted} more)")
-            rows += [("", f"  {line}") for line in named]
-        yield from columns(rows, right=[0])
-        if self.counts[RowVerdict.SKIPPED]:
+        surplus = f"{self.repetitions} repeated, {self.unmatched} without a row"
+        records = self.records, f"records in the topics: {surplus}"
+        counted = self._counted(always=(RowKind.PRESENT, RowKind.MISSING, RowKind.OVERTAKEN))
+        yield from columns([records, *counted], right=[0])
+        if self.count(RowKind.OVERTAKEN):
             yield "Consumers will get each skipped row after the later rows of its key."
         if self.lacks_ids:
             yield _NO_IDS
 
     def as_dict(self) -> dict[str, Any]:
-        """Return the report as JSON. The keys are public."""
-        return {
-            "records": self.records,
-            "repetitions": self.repetitions,
-            "unmatched": self.unmatched,
-            **{verdict.key: self.counts[verdict] for verdict in RowVerdict},
-            "examples": {
-                verdict.key: [self._example(row) for row in rows]
-                for verdict, rows in self.examples.items()
-            },
-        }
+        return super().as_dict() | {"unmatched": self.unmatched}
 
-    def _example(self, row: PolledRow) -> dict[str, Any]:
-        return {
-            "id": row.row_id or self.ids.get(row.sequence_nr),
-            "topic": row.topic,
-            "persistence_id": row.persistence_id.decode("utf-8", "backslashreplace"),
-            "sequence_nr": row.sequence_nr,
-        }
+    def _json(self, row: Example) -> dict[str, Any]:
+        return {"id": self._id(row), **super()._json(row)}
 
-    def _describe(self, row: PolledRow) -> str:
-        example = self._example(row)
-        name = f"id {example['id']}" if example["id"] else f"event {row.sequence_nr}"
-        return f"{name}, key {example['persistence_id']!r}, topic {row.topic}"
+    def _named(self, kind: ReportKind) -> list[str]:
+        named = []
+        for row in self.examples(kind):
+            name = f"id {self._id(row)}" if self._id(row) else f"event {row.sequence_nr}"
+            named.append(f"{name}, key {row.persistence_id!r}, topic {row.topic}")
+        if named and (omitted := self.count(kind) - len(named)):
+            named.insert(-1, f"({omitted} more)")
+        return named
+
+    def _id(self, row: Example) -> str | None:
+        return row.detail or self.ids.get(row.sequence_nr)

@@ -1,0 +1,1 @@
+"""The cut-over from a Debezium outbox connector, whose records have the header ``id``."""
