@@ -279,6 +279,18 @@ def test_re_anchoring_reads_no_topic_of_another_application(
     assert outbox.consumed() == outbox.written
 
 
+def test_before_the_first_start_verify_reads_no_topic_of_another_application(on_postgres, app):
+    outbox = on_postgres
+    producer = outbox.producer()
+    producer.produce(_created(outbox.servers, f"{app}.another"), "{}")
+    outbox.add(*_KEYS)
+    outbox.poll(producer)
+    outbox.add(*_KEYS)
+    outbox.configure_for(log=True)
+    outbox.bridge.call("init")
+    assert outbox.bridge.verify()["records"] == len(_KEYS)
+
+
 def test_a_projection_skips_the_pollers_records_only_if_its_start_says_so(on_postgres):
     outbox, applied = on_postgres, []
 

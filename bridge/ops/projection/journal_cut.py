@@ -52,6 +52,7 @@ class JournalCut:
         self._if_unknown = if_unknown
         self._tags = [tag for tag in projection.tags if context.names.of_tag(tag)]
         self._topics = {topic for tag in self._tags if (topic := context.names.of_tag(tag))}
+        self._topic_ids = cut.ids
         self._logs = {tp: log for tp, log in cut.logs.items() if tp[0] in self._topics}
 
     def read_into(self, events: JournalEvents, progress: ProgressCallback) -> None:
@@ -68,6 +69,7 @@ class JournalCut:
             why = "no table holds its logical messages"
             raise self._refusal(why, "rebuild from the topics, without --from-journal")
 
+        self._require_same_topics()
         history = History(
             context,
             EventFilter(tags=self._tags),
@@ -107,6 +109,14 @@ class JournalCut:
         has_records = any(log.end for log in self._logs.values())
         has_poller = bool(self._topics) and self._context.journal.replaces_poller
         return has_records or has_poller or not used.isdisjoint(self._topics)
+
+    def _require_same_topics(self) -> None:
+        """A re-anchor refills a deleted topic, and the workers would apply its events again."""
+        for cursor in cursors_in_use(self._context):
+            for topic in cursor.topics:
+                if topic.name in self._topics and self._topic_ids.get(topic.name) != topic.topic_id:
+                    why = f"topic {topic.name} was deleted or recreated"
+                    raise self._refusal(why, "run `bridge cursors reanchor` first")
 
     def _require_none_deleted(self, events: JournalEvents, deleted: EncodedRowKey | None) -> None:
         is_event_store = self._context.journal.effective_layout.sequence_nr is not None

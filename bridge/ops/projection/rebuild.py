@@ -89,7 +89,9 @@ class _JournalSubscription(Subscription):
     """Also knows the journal of an offset row that stands for one."""
 
     def journal_of(self, topic: str) -> str:
-        return topic.removeprefix(JOURNAL_PREFIX)
+        if topic.startswith(JOURNAL_PREFIX):
+            return topic.removeprefix(JOURNAL_PREFIX)
+        return super().journal_of(topic)
 
 
 class Rebuild:

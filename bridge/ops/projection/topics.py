@@ -1,6 +1,6 @@
 """The partitions of a projection's topics, as the brokers have them now."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from bridge.config import Config
 from bridge.errors import OperatorError, UnavailableError
@@ -10,6 +10,7 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.assemble import subscription_of
 from bridge.projections.worker.ports import PartitionId
+from bridge.reconcile.topics import read_records
 from bridge.retry import attempts
 
 __all__ = ["SubscribedTopics"]
@@ -41,6 +42,7 @@ class SubscribedTopics:
         self.ids = {name: topic.topic_id for name, topic in found.items()}
         self.missing = sorted(subscription.topics - found.keys())
         partitions = [(name, n) for name, topic in found.items() for n in range(topic.partitions)]
+        self._settings, self._subscription = brokers.settings, subscription
         self._reader = LogRangeReader(brokers.settings)
         self.logs = self._reader.ranges(partitions)
 
@@ -77,12 +79,23 @@ class SubscribedTopics:
         if self._projection.start == "now":
             ends = self._reader.stable_ends(self.logs)
             return {tp: PartitionStart(self.ids[tp[0]], end) for tp, end in ends.items()}
-        for (topic, partition), log in sorted(self.logs.items()):
-            if log.start > 0 and self._projection.start == "beginning":
+        if self._projection.start == "beginning":
+            for (topic, partition), how in self._incomplete_partitions():
                 raise OperatorError(
-                    f"projection {name}: partition {partition} of topic {topic} begins at offset "
-                    f"{log.start}, so a rebuilt read model would lack the earlier events",
+                    f"projection {name}: partition {partition} of topic {topic} begins {how}, so "
+                    "a rebuilt read model would lack the earlier events",
                     "add --from-journal, or accept the loss with start='earliest-available'",
                     code="command-refused",
                 )
         return {tp: PartitionStart(self.ids[tp[0]], log.start) for tp, log in self.logs.items()}
+
+    def _incomplete_partitions(self) -> Iterator[tuple[PartitionId, str]]:
+        """Yield those that do not begin with the relay's first record, and how they begin."""
+        for tp, log in sorted(self.logs.items()):
+            if log.start > 0:
+                yield tp, f"at offset {log.start}"
+        firsts = {tp: (0, min(1, log.end)) for tp, log in self.logs.items()}
+        for record in read_records(self._settings, firsts):
+            has_poller = self._subscription.names_of(record.topic).may_hold_foreign_records
+            if record.is_foreign or (has_poller and record.sequence_nr is None):
+                yield (record.topic, record.partition), "with a record of a poller or of Debezium"

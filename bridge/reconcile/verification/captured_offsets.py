@@ -1,6 +1,7 @@
 """Capture cursor, parked events and high watermarks, in the order that `verify` relies on."""
 
 from collections.abc import Iterator, Mapping
+from contextlib import closing
 from dataclasses import dataclass
 
 from bridge.admin.context import JournalContext
@@ -12,12 +13,10 @@ from bridge.core.model.rows import persistence_id_text
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
-from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
-from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.placement import grown_topics
-from bridge.reconcile.sources import open_current_source
+from bridge.reconcile.sources import open_current_source, open_source
 from bridge.reconcile.verification.report import FindingKind
 from bridge.retry import attempts
 
@@ -92,7 +91,7 @@ def capture_offsets(context: JournalContext) -> CapturedOffsets:
     cursor = furthest_behind(cursors)
     parked = context.ledger()
     names = context.names
-    topics = _tag_topics(context.topics, names, f"{context.config.app}--", cursor)
+    topics = _tag_topics(context, cursor)
     partitions = {name: topics[name].partitions for name in sorted(topics)}
     spans = context.offset_ranges(partitions)
     taken, cut_over = sum(cursor.rows for cursor in cursors), context.cut_over(parked.notes)
@@ -118,15 +117,17 @@ def open_at_capture(
     )
 
 
-def _tag_topics(
-    topics: KafkaTopics, names: TopicNames, internal: str, cursor: Cursor | None
-) -> Mapping[str, TopicFacts]:
+def _tag_topics(context: JournalContext, cursor: Cursor | None) -> Mapping[str, TopicFacts]:
+    topics, names, internal = context.topics, context.names, f"{context.config.app}--"
     used = {t.name for t in cursor.topics} if cursor else set()
     for _ in attempts(_APPEAR_S, _PAUSE_S):  # a new topic does not reach every broker at once
         existing = topics.existing()
         if used.issubset(existing):
             break
-    if names.is_known_by_use_alone and cursor:
+    if names.is_known_by_use_alone:  # any topic of the cluster has a name that could be a tag
+        if cursor is None:
+            with closing(open_source(context, None)) as source:
+                used = {topic for row in source.rows() for topic in names.of_tags(row.tags)}
         return topics.facts(name for name in used if not name.startswith(internal))
     return topics.facts(
         name for name in existing if names.may_be_tag_topic(name) and not name.startswith(internal)

@@ -159,6 +159,41 @@ def test_a_topic_that_the_relay_has_yet_to_create(outbox, model, log, app, tmp_p
     assert model.values == outbox.written
 
 
+@pytest.mark.parametrize("outbox", DATABASES[:1], indirect=True)
+def test_a_successor_knows_what_its_predecessor_has_applied(outbox, model, tmp_path):
+    model.change(store=SqlStore(f"sqlite:///{tmp_path / 'model.db'}"))
+    _replace_poller(outbox, log=True)
+    model.rebuild()
+    outbox.add("a", "new")
+    _drain(outbox)
+    model.change(name="list-2", replaces="list")
+    model.rebuild()
+    assert model.values == outbox.written
+    assert [event.replayed for event in model.events] == [True] * 4 + [False] * 2
+
+
+@pytest.mark.parametrize("outbox", DATABASES[:1], indirect=True)
+def test_a_deleted_topic_is_reanchored_first(outbox, model):
+    _replace_poller(outbox, log=True)
+    outbox.add("a", "b")
+    _drain(outbox)
+    Administrator(outbox.servers).delete_topic(outbox.topic)
+    assert "run `bridge cursors reanchor` first" in model.refusal()
+    outbox.bridge.call("cursors", "reanchor", "--yes")
+    model.rebuild()
+    model.catch_up()
+    assert model.values == outbox.written
+
+
+@pytest.mark.parametrize("outbox", DATABASES[:1], indirect=True)
+def test_a_reset_from_the_topics_refuses_those_that_begin_with_the_poller(outbox, model):
+    _replace_poller(outbox, log=True)
+    model.rebuild()
+    ended = outbox.bridge.end_of_call("projection", "reset", "outbox_model:projection", "--yes")
+    assert (ended.code, model.values) == (6, outbox.written)
+    assert "add --from-journal" in ended.err
+
+
 @pytest.mark.slow
 @_READERS
 def test_while_writers_and_a_relay_run(outbox, model, log):
