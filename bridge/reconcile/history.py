@@ -161,7 +161,7 @@ class History:
         self._count_deleted()
 
     def restore_order(self) -> None:
-        """Renumber or leave out the rows whose numbers from the trigger do not show their order."""
+        """Renumber or leave out the rows that `bridge init` may have numbered out of order."""
         context, spool = self._context, self._spool
         left_out = 0
         for key, number, is_certain in list(

@@ -1,8 +1,8 @@
-"""Find the rows whose numbers from an installation of the trigger do not show their order.
+"""Find the rows whose numbers from `bridge init` do not show their order.
 
-The re-anchor after a new installation gives each row the number of its record. A row whose record
-had expired or was compacted away gets a new, high number. Sorted by that, it would follow its key's
-later events.
+The re-anchor after a new installation of the trigger gives each row the number of its record. A row
+whose record had expired or was compacted away gets a new, high number. Sorted by that, it would
+follow its key's later events.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -14,6 +14,7 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import OrderFacts, is_later
 from bridge.core.model.rows import EncodedRowKey
 from bridge.journals.registry import renumbering_of, trigger_numbers_events
+from bridge.reconcile.index import Origin
 from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.row_order import RowOrder
 
@@ -66,26 +67,30 @@ def misplaced_rows(
 
 
 def last_rows_in_doubt(
-    context: JournalContext, spool: RowSpool, has_record: Callable[[EncodedRowKey], bool]
+    context: JournalContext, spool: RowSpool, has_record: Callable[[EncodedRowKey, Origin], bool]
 ) -> Iterator[EncodedRowKey]:
     """Yield each key's last row without a record that is not known to follow the one before it.
 
-    `bridge init` numbers the rows that it finds, even if no column shows their order.
+    `bridge init` numbers the rows that it finds, even if no column shows their order. A log's
+    numbers do not show which rows those were, so all that a cut-over has noted count.
     """
-    layout = context.journal.effective_layout
-    if layout.id or not trigger_numbers_events(context.config, context.name):
+    layout, reads_log = context.journal.effective_layout, context.journal.is_outbox_from_log
+    if layout.id or not (reads_log or trigger_numbers_events(context.config, context.name)):
         return
     order = RowOrder(context)
 
+    def may_predate_init(key: EncodedRowKey) -> bool:
+        if reads_log:
+            return has_record(key, Origin.CUT_OVER)
+        return key[1] > 0 and bool(order.of_number(key[1], None).predates_init)
+
     def facts(key: EncodedRowKey) -> OrderFacts:
         row = spool.row_of(key) if layout.timestamp else None
-        return order.of_number(key[1], row.timestamp_ms if row else None)
+        return OrderFacts(time_ms=row.timestamp_ms if row else None)
 
     for _, of_key in groupby(spool.events(), lambda event: event[0]):
-        listed = (
-            key for key in of_key if key[1] > 0 and order.of_number(key[1], None).predates_init
-        )
-        pairs = pairwise(key for key in listed if not has_record(key))
+        listed = filter(may_predate_init, of_key)
+        pairs = pairwise(key for key in listed if not has_record(key, Origin.TOPIC))
         doubtful = [
             key for before, key in pairs if is_later(facts(key), facts(before)) is not Answer.YES
         ]
