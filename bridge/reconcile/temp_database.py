@@ -2,6 +2,7 @@
 
 import sqlite3
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Any, Self
 
 from bridge.errors import UnavailableError
@@ -63,7 +64,9 @@ class TempDatabase:
 
     def _select(self, statement: str, values: tuple[object, ...] = ()) -> Iterator[tuple[Any, ...]]:
         try:
-            yield from self._db.execute(statement, values)
+            # `yield from` would close the cursor of an unfinished generator, which fails once the
+            # database is closed. A chain has no such method.
+            yield from chain(self._db.execute(statement, values))
         except sqlite3.OperationalError as e:
             raise self._full(e) from e
 
