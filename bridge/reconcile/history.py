@@ -273,7 +273,8 @@ class History:
         if has_rows:
             self._loader.add_unpublished()
         self._read_kafka(progress, numbers_rows=has_rows)
-        table.find_numbers(self._target)
+        last_published = max((last_number(cursor.position) for cursor in cursors), default=0)
+        table.find_numbers(self._target, last_published)
 
         counts.unreadable = max(0, counts.unreadable - table.count_rewritten())
         for rows in table.pages():

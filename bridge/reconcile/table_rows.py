@@ -5,7 +5,8 @@ marked, and those whose payload has changed, since the trigger knows a row by it
 
 The table, the cursors, the log and the topics are read in this order. So a row that is in none of
 the others has lost its record, or is older than the journal's start. It gets a *substitute* number,
-which sorts before its key's other events.
+which sorts before its key's other events. If it may be later than one of those, and is wanted all
+the same, it gets a free number after that event's.
 """
 
 import json
@@ -28,7 +29,7 @@ from bridge.core.model.rows import (
 )
 from bridge.errors import OperatorError
 from bridge.journals.registry import open_outbox_table
-from bridge.reconcile.index import IS_PRESENT, NO_TOPIC, Index, Pairing
+from bridge.reconcile.index import IS_PRESENT, NO_TOPIC, Index, Origin, Pairing
 from bridge.reconcile.loading import CONTENT_COLUMNS, ID_COLUMNS, IndexLoader
 from bridge.reconcile.matchers.event_id import Scope, match_by_event_id
 from bridge.reconcile.resend import pack_rows, unpack_rows
@@ -40,8 +41,11 @@ _SUBSTITUTES = 10**15
 """The count of substitute numbers. They lie just below the relay's numbers.
 
 With a log, those start at the time of `bridge init` in microseconds, so substitutes count from 1.
-The trigger counts from 1, so its substitutes are negative.
+The trigger counts from 1, so its substitutes are negative. They stay so after a switch to the log,
+while a topic shows the trigger's numbers or such substitutes.
 """
+
+_FROM_TRIGGER = f"sequence_nr < {_SUBSTITUTES} AND (topic IS NOT ? OR sequence_nr <= 0)"
 
 # A row has a `reason` if it is not simply sent. All but `read_elsewhere` are counts of the report.
 _TABLES = (
@@ -78,6 +82,8 @@ WHERE is_selected AND (reason IS NULL OR reason LIKE 'unknown%')
   AND pid IN (SELECT pid FROM numbered WHERE number IS NULL) ORDER BY pid, position
 """
 _NOTE_UNKNOWN_ORDER = "UPDATE numbered SET reason = 'unknown_order' WHERE position = ?"
+_NOTE_NUMBER = "UPDATE numbered SET number = ? WHERE position = ?"
+_LEFT_TO_WORKERS = f"origin IN ({Origin.LATER:d}, {Origin.LOG:d}, {Origin.DEAD_LETTER:d})"
 _REPEATED = """
 SELECT total(copies - 1) FROM (
   SELECT count(*) AS copies FROM numbered
@@ -123,8 +129,8 @@ class TableRows:
         self._includes_marked = includes_marked
         self._sends_unknown = sends_unknown
         self._reads_log = context.journal.is_outbox_from_log
-        self._substitute = 0 if self._reads_log else -_SUBSTITUTES
-        self._first_relayed = self._substitute + _SUBSTITUTES
+        self._substitute = -_SUBSTITUTES
+        self._first_relayed = 0
         self._as_json = lru_cache(json.dumps)
         self._marked_rows = 0
 
@@ -146,9 +152,17 @@ class TableRows:
                     progress(f"listing {context.name}", done, 0)
         return self._index.has("rows", "true")
 
-    def find_numbers(self, target: str | None) -> None:
-        """Match the rows with the index's events. The target has those of earlier replays."""
+    def find_numbers(self, target: str | None, last_published: int) -> None:
+        """Match the rows with the index's events.
+
+        Args:
+            target: has the events of earlier replays; None in a rebuild.
+            last_published: no future event gets this number or a lower one.
+        """
         index = self._index
+        if self._reads_log and not index.has("records", _FROM_TRIGGER, target):
+            self._substitute, self._first_relayed = 0, _SUBSTITUTES
+
         match_by_event_id(index, Scope.NUMBERED)
         index.execute(_NUMBER, self._marked_rows, not self._reads_log, not self._includes_marked)
         if not index.has("numbered", "number IS NULL"):
@@ -157,8 +171,12 @@ class TableRows:
         if target is not None:
             index.execute(_NOTE_EXPIRED, self._first_relayed, target)
         rows = map(_Row._make, index.select(_KEYS_WITH_SUBSTITUTES))
-        for _, of_key in groupby(rows, lambda row: row.persistence_id):
-            self._check_order(list(of_key))
+        for _, group in groupby(rows, lambda row: row.persistence_id):
+            of_key = list(group)
+            self._check_order(of_key)
+            if self._sends_unknown:
+                places = self._later_places(of_key, last_published, is_rebuild=target is None)
+                index.execute_each(_NOTE_NUMBER, list(places))
 
     def count(self, reason: str) -> int:
         """Count the selected rows that are ``marked_sent``, ``unknown_order`` or ``unknown_id``."""
@@ -218,8 +236,7 @@ class TableRows:
         if unnumbered and self._has_expired(unnumbered[0].persistence_id):
             raise self._numbered_otherwise()
         numbered = [row for row in rows if row.number is not None]
-        relayed = [row for row in numbered if (row.number or 0) >= self._first_relayed]
-        first_by_tags = {row.tags: row for row in reversed(relayed)}.values()
+        first_by_tags = self._first_relayed_by_tags(rows)
         doubtful = [row for before, row in pairwise(unnumbered) if not self._follows(row, before)]
         doubtful += [row for row in unnumbered if not self._precedes_all(row, first_by_tags)]
         last_doubt = max((row.position for row in doubtful), default=0)
@@ -230,6 +247,38 @@ class TableRows:
         replayed = [row for row in numbered if (row.number or 0) < self._first_relayed]
         if to_send and replayed and to_send[0].position < replayed[-1].position:
             raise self._numbered_otherwise()
+
+    def _later_places(
+        self, rows: Sequence[_Row], last_published: int, *, is_rebuild: bool
+    ) -> Iterator[tuple[int, int]]:
+        """Yield a number and the position for a key's rows that the table lists after relayed ones.
+
+        The log's numbers count all keys' events. So if the table's order is that of the commits,
+        the numbers after the preceding row's are free. If not, the row keeps its substitute.
+        """
+        first_by_tags = self._first_relayed_by_tags(rows)
+        number = 0
+        for row in rows:
+            if self._is_relayed(row):
+                number = max(number, row.number or 0)
+            if row.number is not None or not number or self._precedes_all(row, first_by_tags):
+                continue
+            event = row.persistence_id, number + 1
+            if number >= last_published or self._is_taken(*event):
+                continue
+
+            # A worker would take an event below the last applied number for a duplicate.
+            overtakes = f"pid = ? AND sequence_nr < ? AND {_LEFT_TO_WORKERS}"
+            if is_rebuild and self._index.has("records", overtakes, *event):
+                continue
+            number += 1
+            yield number, row.position
+
+    def _is_relayed(self, row: _Row) -> bool:
+        return row.number is not None and row.number >= self._first_relayed
+
+    def _first_relayed_by_tags(self, rows: Sequence[_Row]) -> Iterable[_Row]:
+        return {row.tags: row for row in reversed(rows) if self._is_relayed(row)}.values()
 
     def _follows(self, row: _Row, before: _Row) -> bool:
         """The poller had sent its rows before the relay started."""
@@ -270,10 +319,12 @@ class TableRows:
     def _next_substitute(self, pid: bytes) -> int:
         """Return a number above all earlier ones; raise if another event of the key has it."""
         self._substitute += 1
-        is_taken = self._index.has("records", "pid = ? AND sequence_nr = ?", pid, self._substitute)
-        if is_taken or self._has_expired(pid):
+        if self._is_taken(pid, self._substitute) or self._has_expired(pid):
             raise self._numbered_otherwise()
         return self._substitute
+
+    def _is_taken(self, pid: bytes, number: int) -> bool:
+        return self._index.has("records", "pid = ? AND sequence_nr = ?", pid, number)
 
     def _has_expired(self, pid: bytes) -> bool:
         return self._index.has("expired", "pid = ?", pid)
