@@ -157,10 +157,10 @@ def record_of(
         return _foreign(at, key, headers, _FROM_CONNECTOR)
     pid = headers.get("ce_subject") if key is not None and FORMAT_HEADER in headers else key
     number, problem = _number(pid, headers)
-    if source is not None and headers.get("ce_source", None if problem else source) != source:
-        return _foreign(at, key, headers, _FROM_OTHER_SOURCE)
-    late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
+    if source is not None and headers.get("ce_source", None if problem else source) != source:
+        return _foreign(at, key, headers, _FROM_OTHER_SOURCE)._replace(parts=content)
+    late = int("bridge_late" in headers)
     other_key = None if key == pid else key
     event_id = event_id_digest(headers.get(id_header) or b"") if id_header else None
     rising_id = integer_of(headers.get(rising_header) or b"") if rising_header else None
