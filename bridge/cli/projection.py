@@ -153,6 +153,18 @@ def _rebuild(
             click.echo(f"projection {loaded.name}: {events} events are applied from the journal")
             if skipped := sum(spool.counts.unknown for spool in spools.values()):
                 click.echo(f"  left out: {skipped} rows whose order or identity is unknown")
+            if unnumbered := sum(spool.counts.unreadable for spool in spools.values()):
+                click.echo(
+                    f"  left out: {unnumbered} rows that were changed, bypassed the trigger, or "
+                    "were deleted meanwhile; `bridge verify` lists those that exist"
+                )
+            if deleted := sum(spool.counts.deleted for spool in spools.values()):
+                click.echo(f"  left out: {deleted} published events that match no row")
+            if any(spool.counts.may_lack_more for spool in spools.values()):
+                click.echo(
+                    "  not counted: deleted rows whose records have expired, or that a poller "
+                    "had sent"
+                )
 
         async def apply(projections: Sequence["Projection"]) -> int:
             restarts = [rebuild.restart for rebuild in rebuilds]

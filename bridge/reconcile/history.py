@@ -9,6 +9,7 @@ that the database has no numbers for.
 The topics are read once, into an index. They number those rows, and show which rows were deleted.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -29,6 +30,7 @@ from bridge.core.model.rows import (
     persistence_id_text,
 )
 from bridge.core.model.sharding import Shard
+from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.kafka.client.offsets import PartitionId
@@ -54,13 +56,23 @@ WHERE origin IN ({Origin.TOPIC:d}, {Origin.CUT_OVER:d})
   AND rowid NOT IN (SELECT record FROM rows WHERE record IS NOT NULL)
 """
 
+_RELAYED = f"""FROM records
+WHERE origin IN ({Origin.TOPIC:d}, {Origin.LATER:d}, {Origin.LOG:d}) AND topic IS NOT ?1"""
+
+# A poller may repeat a record, and the relay repeats those whose rows the poller had yet to mark.
+_SENT_BY_POLLER = f"""
+SELECT topic, pid, payload FROM records WHERE origin = {Origin.FOREIGN:d} AND topic IS NOT ?1
+EXCEPT SELECT topic, pid, payload {_RELAYED}
+"""
+
 
 @dataclass(slots=True)
 class HistoryCounts:
     """The selected events, and those left out, as `docs/reference/json-output.md` defines them.
 
     Attributes:
-        may_lack_more: rows are deleted, and the topics no longer show all events.
+        may_lack_more: rows are deleted, and the topics no longer show all events; or a poller's
+            records outnumber its rows.
     """
 
     selected: int = 0
@@ -96,6 +108,8 @@ class History:
     Attributes:
         ledger: the parked and discarded events. It is read after the cursors.
         first_deleted: an event that was published and has no row, although no restore has lost it.
+        surplus_of_poller: by how many the distinct records of other producers outnumber the rows
+            that were left to a poller.
         may_lack_records: some events may have no record of a relay in the topics.
     """
 
@@ -129,6 +143,8 @@ class History:
         self._has_topic = lru_cache(context.names.routes)
         self._doubtful_keys: list[str] = []
         self._is_known_whole = False
+        self._table: TableRows | None = None
+        self.surplus_of_poller = 0
         self.selection = RowSelection(wanted)
         self.ledger = ParkedLedger()
         self.first_deleted: EncodedRowKey | None = None
@@ -158,6 +174,8 @@ class History:
         if row := self._spool.first_unreadable():
             why = f"event {shown_key(key_of(row))} cannot be sent: {row.reason}"
             raise self._refusal(why, "correct its row")
+        if self._context.journal.replaces_poller:
+            self.surplus_of_poller = self._count_surplus_of_poller()
         self._count_deleted()
 
     def restore_order(self) -> None:
@@ -261,7 +279,7 @@ class History:
     ) -> Iterator[tuple[Sequence[JournalRow], bool]]:
         """Yield the rows that only the table has, and count those that are left out."""
         sends_unknown, counts = self._if_unknown == "publish", self._counts
-        table = TableRows(
+        table = self._table = TableRows(
             self._context,
             self._index,
             self.selection,
@@ -314,13 +332,14 @@ class History:
         self.ledger = context.ledger()
         cut_over = context.cut_over(self.ledger.notes)
         self._loader.add_cut_over(cut_over)
+        needs_content = numbers_rows or self._wanted.limits_times or context.journal.replaces_poller
 
         def add(spans: OffsetRanges, origin: Origin, source: bytes | None) -> None:
             records = read_records(
                 context.brokers.settings,
                 spans,
                 progress=progress,
-                parts=numbers_rows or self._wanted.limits_times,
+                parts=needs_content,
                 id_header=self._loader.id_header if numbers_rows else None,
                 source=source,
             )
@@ -345,6 +364,26 @@ class History:
             "records", "pid = ? AND sequence_nr = ? AND origin = ?", *key, origin
         )
 
+    def _count_surplus_of_poller(self) -> int:
+        """Compare only counts, since a poller's records may spell keys and payloads otherwise."""
+        entities = set(map(persistence_id_bytes, self._wanted.keys))
+        sent = Counter(
+            topic
+            for topic, key, _ in self._index.select(_SENT_BY_POLLER, self._target)
+            if (not entities or key in entities) and (not self._of_tags or topic in self._of_tags)
+        )
+        if not sent:
+            return 0
+
+        table = self._table
+        if table and self._layout.sent and CutOver.from_notes(self.ledger.notes) is None:
+            return sum(max(0, count - table.count_marked(topic)) for topic, count in sent.items())
+
+        # Any row may then be the poller's, unless the relay has a record of it.
+        relayed = self._index.select(f"SELECT pid, sequence_nr {_RELAYED}", self._target)
+        left_out = self._counts.marked_sent + self._counts.unknown + self._counts.unreadable
+        return max(0, sent.total() - self._spool.count_rows_except(relayed) - left_out)
+
     def _count_deleted(self) -> None:
         """Count the selected events of which only a record is left, or a cut-over's note."""
         entities = set(map(persistence_id_bytes, self._wanted.keys))
@@ -361,6 +400,7 @@ class History:
             if not (self.first_deleted or self.ledger.has_lost(persistence_id_text(pid), number)):
                 self.first_deleted = pid, number
         deletes_rows = self._counts.deleted > 0 or self._context.journal.delete_after_ms is not None
+        deletes_rows = deletes_rows or self.surplus_of_poller > 0
         self._counts.may_lack_more = deletes_rows and self.may_lack_records
 
     def _selects(self, row: JournalRow) -> bool:

@@ -38,6 +38,7 @@ CREATE TABLE seen (pid BLOB, seq INTEGER, address INTEGER);
 CREATE TABLE events (
   pid BLOB, seq INTEGER, address INTEGER, rank INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 CREATE TABLE published (pid BLOB, seq INTEGER);
+CREATE TABLE excepted (pid BLOB, seq INTEGER);
 CREATE TABLE sent (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 CREATE TABLE ordered (address INTEGER, seq INTEGER);
 """
@@ -163,6 +164,11 @@ class RowSpool(TempDatabase):
     def count_entities(self) -> int:
         """Count the entities that have rows, selected or not."""
         return self._count("FROM (SELECT DISTINCT pid FROM seen)")
+
+    def count_rows_except(self, events: Iterable[EncodedRowKey]) -> int:
+        """Count the rows, selected or not, that are none of these events."""
+        self._insert("INSERT INTO excepted VALUES (?, ?)", events)
+        return self._count("FROM (SELECT pid, seq FROM seen EXCEPT SELECT * FROM excepted)")
 
     def without_start(self) -> EncodedRowKey | None:
         """Return the first row of a selected entity that does not begin at sequence number 1."""

@@ -191,6 +191,14 @@ class TableRows:
         [(count,)] = self._index.select(_REPEATED)
         return int(count)
 
+    def count_marked(self, topic: str) -> int:
+        """Count a topic's marked rows, selected or not."""
+        by_tags = self._index.select(
+            "SELECT tags, count(*) FROM numbered WHERE is_marked GROUP BY 1"
+        )
+        topics_of = self._context.names.of_tags
+        return sum(count for tags, count in by_tags if topic in topics_of(tuple(json.loads(tags))))
+
     def doubtful_keys(self, limit: int) -> list[str]:
         """Return some keys of the selected rows whose order or identity is unknown."""
         query = "SELECT DISTINCT pid FROM numbered WHERE is_selected AND reason LIKE 'unknown%'"

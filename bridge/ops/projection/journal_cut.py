@@ -30,6 +30,11 @@ from bridge.reconcile.whole_journal import shown_key
 __all__ = ["JournalCut"]
 
 _ACCEPT_LOSS = "accept a read model without them with start='earliest-available'"
+_RENUMBER = (
+    "number them anew, once the topics no longer have their former records: stop the writers, let "
+    "the relays catch up and stop them, and run `bridge uninstall`, `bridge init` and "
+    "`bridge cursors reanchor --if-unknown skip`"
+)
 
 
 class JournalCut:
@@ -101,7 +106,7 @@ class JournalCut:
         if problem := events.put_in_order():
             raise self._refusal(f"the published {problem}", "correct its row, and run this again")
         if needs_all:
-            self._require_rows_of_producer(events, cut_over)
+            self._require_rows_of_producer(events, history, cut_over)
 
     def _may_have_events(self) -> bool:
         """Return whether a relay or a poller may have published events with these tags."""
@@ -122,14 +127,17 @@ class JournalCut:
         is_event_store = self._context.journal.effective_layout.sequence_nr is not None
         if is_event_store and (first := events.spool.without_start()):
             raise self._incomplete(f"its first event of an entity is {shown_key(first)}")
-        if deleted is not None:
-            raise self._incomplete(f"it lacks event {shown_key(deleted)}, which was published")
+
+        # This comes first, because the record of a changed row looks like that of a deleted one.
         if unreadable := events.counts.unreadable:
             raise self._refusal(
                 f"{unreadable} rows were deleted while they were being read, or the trigger "
-                "has not numbered them",
-                f"`bridge verify` lists the latter; run this again, or {_ACCEPT_LOSS}",
+                "has not numbered them: their id, key or payload was changed, or they bypassed it",
+                f"run this again if `bridge verify` lists none as missing. Otherwise {_RENUMBER}. "
+                f"Or undo the change, or {_ACCEPT_LOSS}",
             )
+        if deleted is not None:
+            raise self._incomplete(f"it lacks event {shown_key(deleted)}, which was published")
 
     def _require_no_deleter(self, history: History, cut_over: CutOver | None) -> None:
         """Refuse a table that may lack rows of which no record of the relay is left."""
@@ -141,7 +149,9 @@ class JournalCut:
         if journal.replaces_poller_without_mark and cut_over is None:
             raise self._unproven("with `sent: false`, the poller has deleted the rows that it sent")
 
-    def _require_rows_of_producer(self, events: JournalEvents, cut_over: CutOver | None) -> None:
+    def _require_rows_of_producer(
+        self, events: JournalEvents, history: History, cut_over: CutOver | None
+    ) -> None:
         """Refuse a table that lacks rows which the former producer has sent."""
         if self._context.journal.replaces_poller:
             # Its records have no event id. They may repeat, and may spell a key otherwise.
@@ -149,6 +159,10 @@ class JournalCut:
             if keys > events.spool.count_entities():
                 raise self._unproven(
                     f"other producers' records have {keys} keys, and its rows fewer"
+                )
+            if surplus := history.surplus_of_poller:
+                raise self._unproven(
+                    f"other producers' records outnumber the poller's rows by {surplus}"
                 )
         elif cut_over is not None:
             without_row = events.count_foreign_without_row() - events.counts.unknown

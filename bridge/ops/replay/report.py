@@ -12,7 +12,8 @@ __all__ = ["ReplayCounts"]
 _LEFT_OUT: Final = {
     "parked": "parked events; release them with `bridge dlq replay`, and run this again",
     "discarded": "events that an operator has discarded",
-    "marked_sent": "rows that a poller has marked as sent; --include-sent sends them",
+    "marked_sent": "rows that a poller has marked as sent; "
+    "--include-sent sends them to a new topic",
     "deleted": "events whose rows are gone; the journal's topics still have their records",
     "without_topic": "events without a topic; `topics.include` or `topics.all` gives them one",
     "repeated": "rows that repeat another row's event id, key and payload",
@@ -20,8 +21,8 @@ _LEFT_OUT: Final = {
     "`--if-unknown publish` sends them in the backfill's order",
     "unknown_id": "rows that may or may not be the event of a record with their id or content; "
     "`--if-unknown publish` sends them under that record's sequence number",
-    "unreadable": "rows that were deleted meanwhile, or that the trigger has not numbered; "
-    "`bridge verify` lists the latter",
+    "unreadable": "rows that were deleted meanwhile, or that the trigger has not numbered, as "
+    "after a change of their id, key or payload; `bridge verify` lists the latter",
 }
 """Each reason for leaving an event out, with its remedy if there is one."""
 

@@ -83,3 +83,79 @@ def test_a_key_in_two_topics_of_which_one_has_lost_its_records(outbox, model):
     assert model.values == outbox.written
     assert "sent 1 events" in _replay(outbox, "--if-unknown", "publish")
     assert _replayed(outbox) == outbox.written
+
+
+@_READERS
+def test_deleted_rows_of_the_poller_whose_keys_have_newer_rows(outbox, model, log):
+    _replace_poller(outbox, log=log)
+    outbox.add("a", "b", "c")
+    _drain(outbox)
+
+    outbox.sql("DELETE FROM outbox WHERE id = 1")
+    assert "outnumber the poller's rows by 1" in model.refusal()
+    assert "or that a poller had sent" in _replay(outbox, code=6)
+    _replay(outbox, "--key", "b", to="b")
+
+    outbox.sql("DELETE FROM outbox WHERE sent_at IS NOT NULL")
+    assert "outnumber the poller's rows by 4" in model.refusal()
+    model.change(start="earliest-available")
+    assert "not counted: deleted rows" in model.rebuild()
+
+
+@_READERS
+def test_records_that_the_poller_repeated_or_did_not_mark_are_no_loss(outbox, model, log):
+    Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
+    outbox.add("a", "b")
+    outbox.add("a")
+    for unmarked in ("true", "id = 3"):
+        outbox.poll(outbox.producer(partitioner="murmur2"))
+        outbox.sql(f"UPDATE outbox SET sent_at = NULL WHERE {unmarked}")
+    outbox.configure_for(log=log)
+    outbox.bridge.call("init")
+    _drain(outbox)
+
+    model.rebuild()
+    assert model.values == outbox.written
+    _replay(outbox)
+
+
+def test_a_row_that_was_redacted_under_the_trigger(outbox, model):
+    _replace_poller(outbox, log=False)
+    outbox.add("a", "b")
+    outbox.add("a")
+    _drain(outbox)
+    outbox.sql("UPDATE outbox SET body = :body WHERE id = 5", body=json.dumps({"n": -1}))
+    outbox.written["a"][2] = -1
+    assert "payload was changed" in model.refusal()
+    _expire(outbox)
+    assert "`bridge cursors reanchor --if-unknown skip`" in model.refusal()
+    assert "after a change of their id, key or payload" in _replay(outbox, code=6)
+    model.change(start="earliest-available")
+    assert "left out: 1 rows that were changed" in model.rebuild()
+
+    outbox.bridge.call("uninstall")
+    outbox.bridge.call("init")
+    outbox.bridge.call("cursors", "reanchor", "--if-unknown", "skip", "--yes")
+    model.change(start="beginning")
+    model.rebuild()
+    assert model.values == outbox.written
+    outbox.bridge.call("verify")
+    outbox.add("a")
+    _drain(outbox)
+    model.catch_up()
+    assert model.values == outbox.written
+
+
+@_READERS
+def test_a_poller_without_a_mark_after_its_cut_over(outbox, model, log):
+    Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
+    outbox.add("a", "b")
+    outbox.add("a")
+    outbox.poll(outbox.producer(partitioner="murmur2"))
+    outbox.configure_for(log=log, columns={"sent": False})
+    outbox.sql("DELETE FROM outbox WHERE id = 1")
+    outbox.bridge.call("init")
+    outbox.bridge.call("cut-over", "--yes")
+    outbox.add("a")
+    _drain(outbox)
+    assert "outnumber the poller's rows by 1" in model.refusal()
