@@ -263,11 +263,14 @@ def reanchor(
     from bridge.ops.reanchor.reanchorer import Reanchorer
     from bridge.ops.reanchor.same_history import SameHistoryReanchorer
     from bridge.ops.reanchor.seal import seal_of
+    from bridge.relay.process.memory_tuning import tune_gc, tune_relay
 
     if not (dry_run or yes):
         require_terminal("--yes or --dry-run")
     name = state.journal(journal)
     has_commit_order = state.config.journals[name].capabilities.has_commit_order
+    tune_relay()
+    tune_gc()
     with ExitStack() as stack:
         if not dry_run:
             stack.enter_context(paused_for_command(state, name))
