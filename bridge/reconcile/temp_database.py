@@ -73,6 +73,6 @@ class TempDatabase:
     def _full(self, error: sqlite3.OperationalError) -> UnavailableError:
         return UnavailableError(
             f"cannot write temporary files: {error}",
-            "free disk space, or point TMPDIR to a disk with about 150 bytes per record and row",
+            "free disk space, or point TMPDIR to a disk with about 300 bytes per record and row",
             code="local-disk",
         )
