@@ -40,6 +40,10 @@ SELECT gen_random_uuid(), 'orders', 'order-' || n %% %(keys)s, 'OrderPlaced',
        json_build_object('order', n, 'customer', md5(n::text), 'note', repeat('x', 120))
 FROM generate_series(%(first)s::int, %(last)s::int) AS n
 """
+_DROP_SLOTS = """
+SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+WHERE database = current_database()
+"""
 _TRANSACTION_ROWS = 1_000
 
 _COMMANDS = {
@@ -63,7 +67,7 @@ def _event_store(setting: Setting, rows: int) -> Path:
 
 def _outbox_table(setting: Setting, rows: int) -> Path:
     with psycopg.connect(setting.url, autocommit=True) as conn:
-        conn.execute("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+        conn.execute(_DROP_SLOTS)
         conn.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
         PlainOutbox().prepare(setting.url)
         journal = {"url": setting.url, "layout": PlainOutbox.layout, "ordering": "wal"}
