@@ -57,7 +57,7 @@ def test_nothing_is_left_of_a_name_and_verify_agrees(
     topics = {"partitions": 1, "all": "shop.all", "config": {"max.message.bytes": 3_000}}
     shop.configure(topics=topics)
     bridge = Bridge(shop.config, tmp_path / "relay.log")
-    [redact], (*tools, commands) = code_blocks(_PAGE, "sql"), code_blocks(_PAGE, "sh")
+    [redact], (*tools, commands, _for_trigger) = code_blocks(_PAGE, "sql"), code_blocks(_PAGE, "sh")
 
     def publish(*events: tuple[str, int], **row: object) -> None:
         site.write(*events, **row)  # type: ignore[arg-type]
