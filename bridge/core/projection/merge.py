@@ -15,7 +15,7 @@ merged by event time, with `LOOK_AHEAD_BYTES` of each other partition in view.
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, pairwise
 from typing import Final, TypeAlias
 
 from bridge.core.relay.missing_markers import TransactionId
@@ -201,8 +201,21 @@ class Lane:
         unblocked = [other for other in free if self._count(other, 1, times)]
         firsts = {other: self._backlogs[other].records[0] for other in unblocked or free}
         is_marked = all(first.follows != _NO_TRANSACTION for first in firsts.values())
-        ages = {other: (is_marked and first.follows, first.time) for other, first in firsts.items()}
+
+        # Where transactions do not tell, the entity whose numbers start again has caused the wait.
+        # The numbers of the other entities are right, so their records go on waiting.
+        ages = {
+            other: (is_marked and first.follows, not self._starts_again(first.entity), first.time)
+            for other, first in firsts.items()
+        }
         return int(tp == min(ages, key=ages.__getitem__))
+
+    def _starts_again(self, entity: bytes | None) -> bool:
+        """Return whether an entity's sequence numbers fall within a partition's waiting records."""
+        backlogs = self._backlogs.values()
+        of_entity = (backlog.by_entity.get(entity or b"", ()) for backlog in backlogs)
+        pairs = (pair for records in of_entity for pair in pairwise(records))
+        return any(later.sequence_nr < earlier.sequence_nr for earlier, later in pairs)
 
     def _count(
         self, tp: _Partition, limit: int, times: Mapping[_Partition, bytes] | None = None

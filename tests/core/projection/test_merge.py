@@ -118,6 +118,17 @@ def test_a_record_that_waits_for_a_copy_goes_before_those_of_later_transactions(
     assert (lane.admitted(_A, 9), lane.admitted(_B, 9)) == (0, 1)
 
 
+def test_an_entity_that_is_created_again_does_not_disorder_another():
+    """A worker has resumed in the middle of a transaction of each partition."""
+    lane, fifth, seventh = Lane([_A, _B]), TransactionId(1, 5), TransactionId(1, 7)
+    second_life = [_record(17, "again", 0, 9, fifth), _record(18, "e", 8, 3)]
+    lane.add(_A, [_record(15, "again", 6, 6), *second_life])
+    lane.add(_B, [_record(10, "e", 13, 4), _record(12, "again", 3, 9, seventh)])
+    lane.note_ends({_A: 20, _B: 14})
+    lane.note_positions({_A: 20, _B: 14})
+    assert (lane.admitted(_A, 9), lane.admitted(_B, 9)) == (1, 0)
+
+
 def test_records_that_wait_for_each_other_do_not_stall_the_lane():
     logs = {
         _A: [_record(0, "anna", 2, time=1), _record(1, "bert", 1, time=4)],
