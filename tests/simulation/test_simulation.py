@@ -100,6 +100,10 @@ _ONCE_FAILED = {
         _alone(944),
         {"failover_refused"},
     ),
+    "a transaction hung in a topic that no cursor named, and held up a projection": (
+        replace(Plan.of_seed(1442), projections=2),
+        {"lost_marks", "unmarked"},
+    ),
 }
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from bridge.core.model.cursor import Cursor
+from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.restore_digests import last_events_after
 from bridge.core.relay.batching import BatchStep, rows_taken
 from bridge.core.relay.effects import (
@@ -21,6 +21,7 @@ from bridge.core.relay.effects import (
     Verdict,
 )
 from bridge.core.relay.missing_markers import TransactionId
+from bridge.envelope.headers import Header
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import resumed_header
@@ -97,6 +98,7 @@ class ShardPublisher:
         self._recovery = recovery
         self._resumed: TransactionId | None = None
         self._is_first = False
+        self._committed: Cursor | None = None
         self._cursors = cursors
         self._siblings = state.siblings
         self._parked = state.parked
@@ -173,6 +175,7 @@ class ShardPublisher:
             return recovered
         cursor = recovered.cursor
         self._resumed, self._is_first = recovered.resumed, cursor is None
+        self._committed = None
         # Cursor and parked entities are consistent: only the producer just opened can change them.
         ledger = self._parked.read()
         self._recovery.guard.note(self._parked.read_ends, state=True)
@@ -213,9 +216,12 @@ class ShardPublisher:
         All are in one transaction, so a crash at any point leaves either all of them or none. The
         next producer then reads the cursor, and neither repeats nor skips a row.
         """
-        writer = self._recovery.writer
+        writer, topics = self._recovery.writer, effect.cursor.topics
+        headers = [] if self._resumed is None else [resumed_header(self._resumed)]
         try:
-            if failure := self._recovery.ensure_no_open_transaction(effect.cursor.topics):
+            if failure := self._recovery.ensure_no_open_transaction(topics):
+                return failure
+            if failure := self._name_new_topics(topics, headers):
                 return failure
             steps = self._recovery.late.without_superseded(effect.batch.steps)
             failure = writer.begin()
@@ -235,7 +241,6 @@ class ShardPublisher:
         cursor = replace(cursor, last_events=last_events_after(effect.cursor, steps[:sent]))
         guard = self._recovery.guard
         guard.note({} if self._heads is None else self._heads.loaded_ends(), state=True)
-        headers = [] if self._resumed is None else [resumed_header(self._resumed)]
         try:
             failure = writer.commit(cursor, headers)
             failure = failure or (self._recovery.confirm() if self._is_first else None)
@@ -243,9 +248,27 @@ class ShardPublisher:
             return Failed(Verdict.NEW_PRODUCER, e)
         if failure:
             return failure
-        self._is_first = False
+        self._is_first, self._committed = False, cursor
         self.losses.committed()
         return Published(sent, cursor)
+
+    def _name_new_topics(
+        self, topics: Sequence[TopicIdentity], headers: Sequence[Header]
+    ) -> Failed | None:
+        """Commit the last cursor again with the topics that it lacks, before their first records.
+
+        Recovery looks for a missing marker only in the topics that a cursor names. Elsewhere the
+        transaction would block consumers until the shard's next record there, which may never come.
+        """
+        if (last := self._committed) is None:
+            return None
+        named = {topic.name for topic in last.topics}
+        added = [topic for topic in topics if topic.name not in named]
+        if not added:
+            return None
+        writer = self._recovery.writer
+        naming = replace(last, topics=(*last.topics, *added))
+        return writer.begin() or writer.commit(naming, headers)
 
     def _send_rows(
         self, steps: Sequence[BatchStep[OutboundRecord]], prefetch: Callable[[], None]
