@@ -1,5 +1,5 @@
-# The base must provide Python 3.11 or newer with venv and pip, and glibc.
-ARG BASE=python:3.11-slim-bookworm
+# The base must provide Python 3.14 or newer with venv and pip, and glibc.
+ARG BASE=python:3.14-slim-trixie
 # 1 adds mysqlclient, for URLs that begin with mysql+mysqldb://. It needs a Debian base, and is
 # under the GPL, so it is left out by default.
 ARG MYSQLCLIENT=0

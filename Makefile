@@ -2,10 +2,16 @@
 # works from nothing on a fresh Debian machine as root.
 VENV := .venv
 BIN := $(VENV)/bin
-# The first interpreter that is new enough and can create environments. Evaluated at each use, because
-# `packages` may just have installed it. The system's comes first: it is built with optimisations.
-PYTHON ?= $(shell for python in /usr/bin/python3 python3 python3.13 python3.12 python3.11; do \
-  $$python -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
+# Python and Java come from conda-forge if the machine's are too old, as Debian's are.
+TOOLS := $(abspath .cache/tools)
+CONDA = micromamba create -q -y --override-channels -c conda-forge -p
+export PATH := $(TOOLS)/java/bin:$(PATH)
+
+# The version of .python-version comes first: cassandra-driver has no wheels for a newer one.
+# Evaluated at each use, because `python` may just have installed it.
+PYTHON_VERSION := $(shell cat .python-version)
+PYTHON ?= $(shell for python in python$(PYTHON_VERSION) $(TOOLS)/python/bin/python python3; do \
+  $$python -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null \
   && echo $$python && break; done)
 
 # Installs "$$@" where that can be done, else says what is missing.
@@ -22,16 +28,17 @@ setup: python
 	@$(MAKE) --no-print-directory -j2 packages $(VENV)/.ready
 
 python:
-	@[ -n "$(PYTHON)" ] || { set -- python3 python3-venv; $(INSTALL); }
-
-# The next three install only what is missing, and only as root. Services that the packages start are not used:
-# each run starts its own servers.
+	@[ -n "$(PYTHON)" ] || $(CONDA) $(TOOLS)/python python=$(PYTHON_VERSION) pip \
+	  || { echo 'missing, please install: Python $(PYTHON_VERSION), or micromamba' >&2; exit 1; }
 
 # Kafka runs from its jars, which Maven fetches.
 java:
-	@command -v java >/dev/null || set -- default-jre-headless; \
-	command -v mvn >/dev/null || set -- "$$@" maven; \
-	[ $$# = 0 ] || { $(INSTALL); }
+	@javac --release 25 --version >/dev/null 2>&1 && command -v mvn >/dev/null \
+	  || $(CONDA) $(TOOLS)/java openjdk=25 maven \
+	  || echo 'missing, please install: JDK 25 and Maven 3.10, or micromamba' >&2
+
+# The next two install only what is missing, and only as root. Services that the packages start are not used:
+# each run starts its own servers.
 
 # What `make test` uses.
 servers: java
@@ -50,12 +57,11 @@ packages: servers
 	[ $$# = 0 ] || { $(INSTALL); }
 
 $(VENV)/.made: | python
-	@[ -n "$(PYTHON)" ] || { echo 'Python 3.11 or newer with venv is needed' >&2; exit 1; }
 	[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install -q --upgrade 'pip>=25.1'
 	touch $@
 
-WANTED := -e '.[avro,cassandra,dynamodb,mongodb,mysql,opentelemetry,postgres,s3]' --group dev
+WANTED := -e '.[avro,dynamodb,mongodb,mysql,opentelemetry,postgres,s3]' --group dev
 
 # Versions are pinned: warnings fail tests and new rules fail `lint`, so a dependency's next release
 # could fail a commit that has passed.
@@ -128,13 +134,12 @@ test-fast: WORKERS = auto
 test-fast: compiled
 	$(EVERYDAY) -m 'not (servers or extended or stores or slow)'
 
-# The same tests in a second environment, whose Python comes from conda-forge.
-NEWEST_PYTHON := 3.14
-test-newest-python: $(VENV)/.ready
-	python=$$($(BIN)/python -c 'from tests.services.conda import CondaPackage; \
-	  print(CondaPackage("python", "$(NEWEST_PYTHON)").program("python"))') \
-	  && PIP_COMPILE=false $(MAKE) --no-print-directory test-fast WORKERS=$(WORKERS) \
-	  PYTHON="$$python" VENV=$(VENV)/python$(NEWEST_PYTHON)
+# The same tests in a second environment, but for Cassandra's.
+NEWEST_PYTHON := python3.15
+test-newest-python:
+	@$(NEWEST_PYTHON) -V 2>/dev/null || $(CONDA) $(TOOLS)/newest $(NEWEST_PYTHON:python%=python=%) pip
+	PATH="$(TOOLS)/newest/bin:$$PATH" PIP_COMPILE=false $(MAKE) --no-print-directory test-fast \
+	  WORKERS=$(WORKERS) PYTHON=$(NEWEST_PYTHON) VENV=$(VENV)/$(NEWEST_PYTHON)
 
 # Those tests, and one case on real servers for each guarantee and each task of the manual.
 test: prepared
@@ -160,15 +165,14 @@ test-failover: setup
 test-versions: setup
 	$(BIN)/python -m tests.versions
 
-# examples/consumers on real topics: Flink, Kafka Streams, Quix Streams and FastStream. Needs a JDK.
+# examples/consumers on real topics: Flink, Kafka Streams, Quix Streams and FastStream.
 test-consumers: setup
-	@command -v javac >/dev/null || { set -- default-jdk-headless; $(INSTALL); }
 	$(BIN)/pytest -ra tests/consumers
 
 # The tests of MariaDB with the other driver, which needs a compiler. The URLs then name it.
 test-mysqlclient: setup
 	@$(MAKE) --no-print-directory compiled
-	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
+	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config; $(INSTALL); }
 	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
 	BRIDGE_TEST_MYSQLCLIENT=1 PYTHONPATH=$(abspath $(VENV))/mysqlclient \
 	  $(PYTEST) -m 'not slow' tests/journals/mysql tests/ops/test_mysql.py

@@ -7,7 +7,7 @@ as it goes, and refuses a file before it has cost much time or memory.
 import json
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import Any, BinaryIO, Final, TypeVar
+from typing import Any, BinaryIO, Final
 
 __all__ = [
     "BYTES_MAX",
@@ -20,7 +20,6 @@ __all__ = [
     "read_limited",
 ]
 
-T = TypeVar("T")
 
 BYTES_MAX: Final = 1_048_576
 """As much as a Kubernetes ConfigMap holds."""
@@ -75,7 +74,7 @@ def read_limited(file: BinaryIO) -> bytes:
     return data
 
 
-def check_tree(root: T, content: Callable[[T], str | Iterable[T]], budget: Budget) -> None:
+def check_tree[T](root: T, content: Callable[[T], str | Iterable[T]], budget: Budget) -> None:
     """Count a parsed document, and a shared part as often as it is used. Raises `LimitError`.
 
     Args:

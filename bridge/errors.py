@@ -135,7 +135,7 @@ class BridgeError(Exception):
     def __str__(self) -> str:
         return self.what if self.hint is None else f"{self.what}\n  → {self.hint}"
 
-    def detached(self) -> "BridgeError":
+    def detached(self) -> BridgeError:
         """Return a copy to keep: a traceback would keep the failed clients and sockets alive."""
         copy = type(self).__new__(type(self))
         BridgeError.__init__(copy, self.what, self.hint, code=self.code)

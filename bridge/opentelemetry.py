@@ -103,7 +103,7 @@ def _traced() -> AbstractContextManager[None]:
 
 
 def _append_span(
-    tracer: trace.Tracer, persistence_id: str, events: Sequence["EventFields"]
+    tracer: trace.Tracer, persistence_id: str, events: Sequence[EventFields]
 ) -> AbstractContextManager[None]:
     """Start a span, and put its context into the events that have none of their own."""
     if not events:
@@ -125,7 +125,7 @@ def _append_span(
 def _process_span(
     tracer: trace.Tracer,
     projection: str,
-    argument: "Event | list[Event] | None",
+    argument: Event | list[Event] | None,
     is_no_failure: Callable[[BaseException], bool],
 ) -> AbstractContextManager[None]:
     """Start a span that links to each event's context.
@@ -161,7 +161,7 @@ def _operation(name: str, kind: str) -> dict[str, Any]:
     return {"messaging.system": "kafka", **operation}
 
 
-def _message(event: "Event") -> dict[str, Any]:
+def _message(event: Event) -> dict[str, Any]:
     return {
         "messaging.message.id": f"{event.persistence_id}/{event.sequence_nr}",
         "messaging.kafka.message.key": event.persistence_id,

@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, closing
 from functools import cache
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from unittest.mock import patch
 
 import hypothesis
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from tests.services.mongodb import MongodbServer
     from tests.services.s3 import S3Server
 
-T = TypeVar("T")
 
 pytest_plugins = ["tests.tiers"]
 
@@ -169,7 +168,7 @@ def pytest_runtest_call() -> Generator[None, object, object]:
             signal.signal(number, handler)
 
 
-def _or_fail(resolve: Callable[[], T]) -> T:
+def _or_fail[T](resolve: Callable[[], T]) -> T:
     try:
         return resolve()
     except ServiceMissingError as error:
@@ -224,7 +223,7 @@ def apicurio(_apicurio_process: Apicurio) -> Apicurio:
 
 
 @pytest.fixture(scope="session")
-def cassandra() -> "Iterator[CassandraServer]":
+def cassandra() -> Iterator[CassandraServer]:
     """The Cassandra node that tests share."""
     with _or_fail(resolve_cassandra).start() as server, pytest.MonkeyPatch.context() as patch:
         # On a busy machine the node stalls for longer than a relay would wait.
@@ -246,7 +245,7 @@ def aws_credentials() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session")
-def s3(dynamodb: "DynamodbServer") -> "S3Server":
+def s3(dynamodb: DynamodbServer) -> S3Server:
     """S3 emulated by moto, in the process that emulates DynamoDB."""
     from tests.services.s3 import S3Server  # noqa: PLC0415
 
@@ -254,7 +253,7 @@ def s3(dynamodb: "DynamodbServer") -> "S3Server":
 
 
 @pytest.fixture(scope="session")
-def seaweedfs(aws_credentials: None) -> "Iterator[S3Server]":  # noqa: ARG001
+def seaweedfs(aws_credentials: None) -> Iterator[S3Server]:  # noqa: ARG001
     """The real object storage that slow tests share."""
     from tests.services.s3 import local_seaweedfs  # noqa: PLC0415
 
@@ -263,14 +262,14 @@ def seaweedfs(aws_credentials: None) -> "Iterator[S3Server]":  # noqa: ARG001
 
 
 @pytest.fixture(params=["s3", pytest.param("seaweedfs", marks=pytest.mark.slow)])
-def object_storage(request: pytest.FixtureRequest) -> "S3Server":
+def object_storage(request: pytest.FixtureRequest) -> S3Server:
     """Each of the two S3 servers."""
     server: S3Server = request.getfixturevalue(request.param)
     return server
 
 
 @pytest.fixture(scope="session")
-def dynamodb(aws_credentials: None) -> "Iterator[DynamodbServer]":  # noqa: ARG001
+def dynamodb(aws_credentials: None) -> Iterator[DynamodbServer]:  # noqa: ARG001
     """The server that tests share in place of DynamoDB."""
     from tests.services.dynamodb import DynamodbServer  # noqa: PLC0415
 
@@ -279,7 +278,7 @@ def dynamodb(aws_credentials: None) -> "Iterator[DynamodbServer]":  # noqa: ARG0
 
 
 @pytest.fixture(scope="session")
-def mongodb() -> "Iterator[MongodbServer]":
+def mongodb() -> Iterator[MongodbServer]:
     """The replica set that tests share."""
     # Import the driver only for the tests that need it.
     from tests.services.mongodb import MongodbServer, local_mongodb  # noqa: PLC0415
@@ -290,7 +289,7 @@ def mongodb() -> "Iterator[MongodbServer]":
 
 
 @pytest.fixture
-def mongodb_url(mongodb: "MongodbServer") -> Iterator[str]:
+def mongodb_url(mongodb: MongodbServer) -> Iterator[str]:
     """URL of a fresh, empty database on the shared server; dropped after the test."""
     with mongodb.scratch_url() as url:
         yield url
@@ -325,7 +324,7 @@ def pooled_url(pgbouncer: PgBouncer, database_url: str) -> str:
 
 
 @pytest.fixture
-def cassandra_url(cassandra: "CassandraServer") -> Iterator[str]:
+def cassandra_url(cassandra: CassandraServer) -> Iterator[str]:
     """URL of a fresh, empty keyspace on the shared node; dropped after the test."""
     url = cassandra.create_keyspace()
     yield url

@@ -2,17 +2,14 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 __all__ = ["wait_until"]
 
 _PAUSE_S = 0.01
 _LONGEST_PAUSE_S = 0.2
 
-T = TypeVar("T")
 
-
-def wait_until(
+def wait_until[T](
     predicate: Callable[[], T | None], timeout_s: float = 10.0, what: str = "condition"
 ) -> T:
     """Call `predicate` until it returns something true; that value is the result.

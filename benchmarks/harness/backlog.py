@@ -126,7 +126,7 @@ def drain_of(
         samples: the first is from before the publisher's start.
         records: the offsets of each partition's records.
     """
-    visible = [sum(map(bisect_left, records, sample.offsets)) for sample in samples]
+    visible = [sum(map(bisect_left, records, sample.offsets, strict=True)) for sample in samples]
     first, last = bisect_left(visible, visible[0] + 1), visible.index(visible[-1])
     if first >= last:
         raise RuntimeError("the backlog was published between two samples; use more rows")

@@ -4,20 +4,18 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from statistics import median
-from typing import TypeVar
 
 __all__ = ["alternate", "each_round", "logged", "medians", "rotated"]
 
-Figures = TypeVar("Figures", bound=tuple[float, ...])
-"""A named tuple of numbers."""
 
-
-def alternate(measurements: Mapping[str, Callable[[], Figures]], rounds: int) -> dict[str, Figures]:
+def alternate[Figures: tuple[float, ...]](
+    measurements: Mapping[str, Callable[[], Figures]], rounds: int
+) -> dict[str, Figures]:
     """Return the medians of `each_round`."""
     return {name: medians(found) for name, found in each_round(measurements, rounds).items()}
 
 
-def each_round(
+def each_round[Figures: tuple[float, ...]](
     measurements: Mapping[str, Callable[[], Figures]], rounds: int
 ) -> dict[str, list[Figures]]:
     """Run each measurement once per round, each round starting with the next."""
@@ -35,12 +33,12 @@ def rotated(names: Sequence[str], number: int) -> list[str]:
     return [*names[shift:], *names[:shift]]
 
 
-def medians(results: Sequence[Figures]) -> Figures:
+def medians[Figures: tuple[float, ...]](results: Sequence[Figures]) -> Figures:
     """Return the median of each field."""
     return type(results[0])(*map(median, zip(*results, strict=True)))
 
 
-def logged(label: str, measure: Callable[[], Figures]) -> Figures:
+def logged[Figures: tuple[float, ...]](label: str, measure: Callable[[], Figures]) -> Figures:
     """Run a measurement, and print its figures to standard error."""
     began = time.monotonic()
     figures = measure()

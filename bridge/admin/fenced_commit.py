@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
@@ -29,7 +28,6 @@ __all__ = [
     "update_cursors",
 ]
 
-T = TypeVar("T")
 
 CursorUpdate = Callable[[Cursor | None], Cursor]
 """Maps the last committed cursor to the next one."""
@@ -77,7 +75,7 @@ def fencing(context: JournalContext, shard: Shard) -> Iterator[TransactionRecove
         )
 
 
-def on_new_producers(recovery: TransactionRecovery, attempt: Callable[[], T | Failed]) -> T:
+def on_new_producers[T](recovery: TransactionRecovery, attempt: Callable[[], T | Failed]) -> T:
     """Return the result of `attempt`, with a new producer each time that it asks for one.
 
     Raises:

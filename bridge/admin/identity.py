@@ -11,6 +11,6 @@ def operator_name() -> str:
     """Return ``user@host``."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # in a container, the uid may have no name
+    except KeyError, OSError:  # in a container, the uid may have no name
         user = f"uid {os.getuid()}"
     return f"{user}@{socket.gethostname()}"

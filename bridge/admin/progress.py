@@ -1,7 +1,6 @@
 """Progress callbacks for a comparison."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 __all__ = ["ProgressCallback", "no_progress", "with_progress"]
 
@@ -11,14 +10,12 @@ ProgressCallback = Callable[[str, int, int], None]
 _STEP = 1_000
 """Items between two calls."""
 
-T = TypeVar("T")
-
 
 def no_progress(_step: str, _done: int, _total: int) -> None:
     """Ignore progress."""
 
 
-def with_progress(
+def with_progress[T](
     items: Iterable[T], progress: ProgressCallback, step: str, total: int
 ) -> Iterator[T]:
     """Yield the items and report progress along the way."""

@@ -124,7 +124,7 @@ def last_rejected_number(context: JournalContext, cursors: Sequence[Cursor]) -> 
         with closing(context.open_probe()) as reader:
             try:
                 reader.attach(cursor)
-            except (OperatorError, SetupError):
+            except OperatorError, SetupError:
                 last = max(last, last_number(cursor.position))
     return last
 

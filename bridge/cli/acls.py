@@ -40,7 +40,7 @@ __all__ = ["acls"]
 def acls(
     state: CliState,
     format_: str,
-    roles: "tuple[Role, ...]",
+    roles: tuple[Role, ...],
     principal: str | None,
     replay_to: str | None,
     journal: str | None,

@@ -36,7 +36,7 @@ def check(state: CliState, connect: bool, journal: str | None, as_json: bool) ->
     print_checks(chain(check_configuration(state.config, names), servers), as_json=as_json)
 
 
-def print_checks(checks: "Iterable[CheckResult]", *, as_json: bool) -> NoReturn:
+def print_checks(checks: Iterable[CheckResult], *, as_json: bool) -> NoReturn:
     """Print the results as they come, and exit with their code."""
     from bridge.admin.check_result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
 

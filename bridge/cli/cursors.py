@@ -250,7 +250,7 @@ def reanchor(
     yes: bool,
     same_history: bool,
     by_number: bool,
-    if_unknown: "IfUnknown | None",
+    if_unknown: IfUnknown | None,
     drop_events: bool,
     report: TextIO | None,
 ) -> None:

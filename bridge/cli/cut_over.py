@@ -69,7 +69,7 @@ def cut_over(
     state: CliState,
     journal: str | None,
     quiet_period_s: float,
-    if_unknown: "IfUnknown | None",
+    if_unknown: IfUnknown | None,
     *,
     dry_run: bool,
     yes: bool,
@@ -129,7 +129,7 @@ def cut_over(
 
 
 def _print_result(
-    journal: str, result: str, report: "CutOverReport | None", *, as_json: bool
+    journal: str, result: str, report: CutOverReport | None, *, as_json: bool
 ) -> None:
     if as_json:
         shown = {"journal": journal, "result": result, **(report.as_dict() if report else {})}

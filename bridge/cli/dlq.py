@@ -162,7 +162,7 @@ def discard(
     _print_results(release(state.config, name, {entity: sequence_nr}, note, wait_s))
 
 
-def _print_results(results: "ReleaseResults") -> None:
+def _print_results(results: ReleaseResults) -> None:
     from bridge.admin.text import printable
     from bridge.ops.dlq.listing import entity_name
 

@@ -67,7 +67,7 @@ def run(arguments: Sequence[str], host: Host | None = None) -> int:
     except click.ClickException as error:
         _print_error(_usage_text(error))
         return error.exit_code
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         _print_error("bridge: interrupted")
         return EXIT_INTERRUPTED
     except BrokenPipeError:

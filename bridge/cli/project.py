@@ -53,7 +53,7 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
 
 
 async def _run(
-    projection: "Projection", config: "Config", stop: StopRequest, *, until_caught_up: bool
+    projection: Projection, config: Config, stop: StopRequest, *, until_caught_up: bool
 ) -> None:
     from bridge.ops.projection.mistyped_tags import require_plausible_tags
     from bridge.projections.running import first_of, run_in_background
@@ -90,7 +90,7 @@ async def _run(
         await asyncio.to_thread(require_plausible_tags, projection, config)
 
 
-async def _show_progress(worker: "Worker") -> None:
+async def _show_progress(worker: Worker) -> None:
     async def lag() -> int:
         return sum((await worker.lag()).values())
 

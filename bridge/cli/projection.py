@@ -5,7 +5,7 @@ import json
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, ExitStack, nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -27,7 +27,6 @@ __all__ = ["note_option", "projection", "repair", "target_argument"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
-T = TypeVar("T")
 
 target_argument = click.argument("target", metavar="MODULE:NAME")
 note_option = click.option("--note", default="", metavar="TEXT", help="The reason; it is stored.")
@@ -81,7 +80,7 @@ def reset(
     yes: bool,
     wait: bool,
     from_journal: bool,
-    if_unknown: "IfUnknown | None",
+    if_unknown: IfUnknown | None,
     keep_rows: bool,
 ) -> None:
     """Rebuild a read model from the start.
@@ -99,7 +98,7 @@ def reset(
         raise click.UsageError("--if-unknown needs --from-journal")
     config = state.config
 
-    async def from_topics(projections: Sequence["Projection"]) -> None:
+    async def from_topics(projections: Sequence[Projection]) -> None:
         restarts = []
         for loaded in projections:
             topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
@@ -113,7 +112,7 @@ def reset(
         await reset_together(restarts, config, keep_rows=keep_rows)
         click.echo("reset: its workers rebuild the read model")
 
-    async def catch_up(loaded: "Projection") -> None:
+    async def catch_up(loaded: Projection) -> None:
         topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
         await show_catching_up(CatchUp(loaded, config, topics, partial(click.echo, err=True)).lag)
         click.echo("caught up")
@@ -128,8 +127,8 @@ def reset(
 
 def _rebuild(
     targets: Sequence[str],
-    config: "Config",
-    if_unknown: "IfUnknown | None",
+    config: Config,
+    if_unknown: IfUnknown | None,
     *,
     yes: bool,
     keep_rows: bool,
@@ -166,7 +165,7 @@ def _rebuild(
                     "had sent"
                 )
 
-        async def apply(projections: Sequence["Projection"]) -> int:
+        async def apply(projections: Sequence[Projection]) -> int:
             restarts = [rebuild.restart for rebuild in rebuilds]
             await reset_together(restarts, config, keep_rows=keep_rows)
             for rebuild in rebuilds:
@@ -190,7 +189,7 @@ def accept(target: str, *, yes: bool) -> None:
     """
     from bridge.ops.projection.resets import accept_tables
 
-    async def run(loaded: "Projection") -> None:
+    async def run(loaded: Projection) -> None:
         click.echo(f"projection {loaded.name}: its tables are taken to match its offsets")
         confirm(yes=yes)
         await accept_tables(loaded)
@@ -211,7 +210,7 @@ def retire(target: str, old: str, *, yes: bool) -> None:
     """
     from bridge.ops.projection.resets import require_retirable
 
-    async def run(loaded: "Projection") -> None:
+    async def run(loaded: Projection) -> None:
         lineage = await require_retirable(loaded, old)
         known = await lineage.is_known(old)
         plan = "its offsets and dead letters are deleted" if known else "it has never run here"
@@ -237,7 +236,7 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
     from bridge.projections.hints import command
     from bridge.projections.rebuild_mark import events_left
 
-    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+    async def run(loaded: Projection, repairs: Repairs) -> None:
         if events_left(await loaded.store.stored(loaded.name)) is not None:
             raise OperatorError(
                 f"projection {loaded.name} has an unfinished rebuild, which cannot skip an event",
@@ -265,7 +264,7 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
     repair(target, run)
 
 
-def repair(target: str, work: "Callable[[Projection, Repairs], Awaitable[T]]") -> T:
+def repair[T](target: str, work: Callable[[Projection, Repairs], Awaitable[T]]) -> T:
     """Load a projection, and do `work` while its store is open."""
     from bridge.admin.identity import operator_name
     from bridge.projections.repairs import Repairs
@@ -273,12 +272,12 @@ def repair(target: str, work: "Callable[[Projection, Repairs], Awaitable[T]]") -
     return _with_store(target, lambda loaded: work(loaded, Repairs(loaded, operator_name())))
 
 
-def _with_store(target: str, work: "Callable[[Projection], Awaitable[T]]") -> T:
+def _with_store[T](target: str, work: Callable[[Projection], Awaitable[T]]) -> T:
     return _with_stores([target], lambda projections: work(projections[0]))
 
 
-def _with_stores(
-    targets: Sequence[str], work: "Callable[[Sequence[Projection]], Awaitable[T]]"
+def _with_stores[T](
+    targets: Sequence[str], work: Callable[[Sequence[Projection]], Awaitable[T]]
 ) -> T:
     from bridge.projections.handlers.hosting import HandlerHost
     from bridge.projections.loader import load_projection
@@ -298,7 +297,7 @@ def _with_stores(
     return asyncio.run(run())
 
 
-def _describe(failure: "PartitionFailure") -> str:
+def _describe(failure: PartitionFailure) -> str:
     from bridge.admin.text import printable
 
     event, (_, topic, partition) = failure.event, failure.key

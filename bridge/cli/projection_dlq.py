@@ -35,7 +35,7 @@ def list_(target: str, *, as_json: bool) -> None:
     """List waiting entities, and events that were left out."""
     from bridge.ops.projection.dead_letters import dead_letter_lines, dead_letters_json
 
-    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+    async def run(loaded: Projection, repairs: Repairs) -> None:
         waiting = await repairs.control.waiting(loaded.name)
         skipped = await repairs.control.skipped(loaded.name)
         if as_json:
@@ -63,7 +63,7 @@ def retry(
     if everything == (persistence_id is not None):
         raise click.UsageError("give either a persistence id or --all")
 
-    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+    async def run(loaded: Projection, repairs: Repairs) -> None:
         waiting = await repairs.control.waiting(loaded.name)
         found = select_entities(loaded.name, waiting, persistence_id, journal)
         if not found:
@@ -88,7 +88,7 @@ def discard(
     """
     from bridge.ops.projection.dead_letters import event_name, select_entities
 
-    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+    async def run(loaded: Projection, repairs: Repairs) -> None:
         waiting = await repairs.control.waiting(loaded.name)
         found = select_entities(loaded.name, waiting, persistence_id, journal)
         first = found[0].first
@@ -106,7 +106,7 @@ def discard(
     repair(target, run)
 
 
-async def _retry(repairs: "Repairs", entities: "Sequence[WaitingEntity]") -> None:
+async def _retry(repairs: Repairs, entities: Sequence[WaitingEntity]) -> None:
     from bridge.admin.text import printable
     from bridge.ops.projection.dead_letters import event_name
     from bridge.projections.stores.control import entity_of

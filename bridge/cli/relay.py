@@ -50,7 +50,7 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
             raise
 
 
-def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
+def _catch_up(config: Config, journal: str, stop: StopRequest) -> None:
     from bridge.admin.context import JournalContext
     from bridge.admin.losses import known_losses, require_no_losses
     from bridge.kafka.factory import kafka_topics
@@ -117,6 +117,6 @@ def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
         )
 
 
-def _log_start(config: "Config", journal: str, port: int | None) -> None:
+def _log_start(config: Config, journal: str, port: int | None) -> None:
     settings = config.journals[journal]
     log_start("relay", port, layout=settings.layout, shards=config.relay.shards)

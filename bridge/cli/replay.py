@@ -53,7 +53,7 @@ def replay(
     to: str,
     *,
     include_sent: bool,
-    if_unknown: "IfUnknown | None",
+    if_unknown: IfUnknown | None,
     dry_run: bool,
     as_json: bool,
     **only: Any,

@@ -43,7 +43,7 @@ class CliState:
         self.host = host
 
     @cached_property
-    def config(self) -> "Config":
+    def config(self) -> Config:
         """Load and validate the configuration.
 
         Raises:

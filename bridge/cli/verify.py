@@ -118,7 +118,7 @@ def verify(
 
 
 def _once(
-    config: "Config", journal: str, sample: float, as_json: bool, keys_only: bool, receipts: bool
+    config: Config, journal: str, sample: float, as_json: bool, keys_only: bool, receipts: bool
 ) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as after SIGINT
     from bridge.admin.losses import require_no_losses
@@ -202,7 +202,7 @@ def _interrupt() -> None:
     raise KeyboardInterrupt  # at once, because a round may take minutes
 
 
-def _rounds(watch: "VerifyWatcher", interval_s: float, stop: StopRequest) -> Iterator["Round"]:
+def _rounds(watch: VerifyWatcher, interval_s: float, stop: StopRequest) -> Iterator[Round]:
     """Yield rounds until stopped. An outage is fatal in the first round and retried later."""
     from bridge.logs import get_logger
 

@@ -100,7 +100,7 @@ class Columns(BaseModel):
     tags_path: JsonPath | None = None
 
     @model_validator(mode="after")
-    def _values_are_valid(self) -> "Columns":
+    def _values_are_valid(self) -> Columns:
         refuse(self._tag_problems())
         if self.timezone is not None and time_zone(self.timezone) is None:
             refuse([(("timezone",), 'expected a name like Asia/Tokyo, or "+09:00" in quotes')])

@@ -44,7 +44,7 @@ class Journal(JournalKeys):
         return derived | data
 
     @model_validator(mode="after")
-    def _keys_fit_together(self) -> "Journal":
+    def _keys_fit_together(self) -> Journal:
         refuse(_violations(self))
         return self
 

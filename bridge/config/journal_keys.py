@@ -70,7 +70,7 @@ class Watermark(Section):
     partition_size: Annotated[WholeNumber, Field(ge=1, le=2_147_483_647)] = 500_000
 
     @model_validator(mode="after")
-    def _scans_leave_no_gaps(self) -> "Watermark":
+    def _scans_leave_no_gaps(self) -> Watermark:
         delay = "eventual_consistency_delay_ms"
         limits = [
             ("backtrack_window_ms", "backtrack_period_ms", "it would leave gaps"),

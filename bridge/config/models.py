@@ -79,7 +79,7 @@ class Kafka(Section):
         }
 
     @model_validator(mode="after")
-    def _security_is_consistent(self) -> "Kafka":
+    def _security_is_consistent(self) -> Kafka:
         refuse(security_violations(self.bootstrap_servers, self.properties))
         return self
 
@@ -197,7 +197,7 @@ class Config(Section):
         return data | {"journals": journals}
 
     @model_validator(mode="after")
-    def _shards_fit_partitions(self) -> "Config":
+    def _shards_fit_partitions(self) -> Config:
         partitions, shards = self.topics.partitions, self.relay.shards
         if partitions % shards:
             what = f"does not divide topics.partitions={partitions}: a partition has one writer"
@@ -205,13 +205,13 @@ class Config(Section):
         return self
 
     @model_validator(mode="after")
-    def _topics_fit_journals(self) -> "Config":
+    def _topics_fit_journals(self) -> Config:
         own = {name: journal.topics for name, journal in self.journals.items()}
         refuse(shared_topic_violations(self.app, self.topics, own))
         return self
 
     @model_validator(mode="after")
-    def _partitioners_fit_shards(self) -> "Config":
+    def _partitioners_fit_shards(self) -> Config:
         for name in self.journals if self.relay.shards > 1 else ():
             if (partitioner := self.topics_of(name).partitioner) != "murmur2":
                 what = f"must be 1: journal {name} has topics.partitioner {partitioner}"
@@ -219,7 +219,7 @@ class Config(Section):
         return self
 
     @model_validator(mode="after")
-    def _clean_up_fits_journals(self) -> "Config":
+    def _clean_up_fits_journals(self) -> Config:
         refuse(
             (("journals", name, "delete_after_ms"), what)
             for name, journal in self.journals.items()
@@ -228,12 +228,12 @@ class Config(Section):
         return self
 
     @model_validator(mode="after")
-    def _records_fit_journals(self) -> "Config":
+    def _records_fit_journals(self) -> Config:
         refuse(record_violations(self.records, self.journals, self.schema_registry))
         return self
 
     @model_validator(mode="after")
-    def _debezium_fits_journals(self) -> "Config":
+    def _debezium_fits_journals(self) -> Config:
         for name, journal in self.journals.items():
             records = self.records_of(name)
             if records.format == "debezium":
@@ -244,7 +244,7 @@ class Config(Section):
         return self
 
     @model_validator(mode="after")
-    def _shapes_fit_journals(self) -> "Config":
+    def _shapes_fit_journals(self) -> Config:
         refuse(
             (("records", key), "names a table's columns: move it to journals.NAME.records")
             for key in ("value", "headers")
@@ -272,7 +272,7 @@ class Config(Section):
         """Where each given key came from; a key that is absent here has its default."""
         return self._origins
 
-    def with_origins(self, origins: Mapping[KeyPath, str]) -> "Config":
+    def with_origins(self, origins: Mapping[KeyPath, str]) -> Config:
         """Return a copy of the configuration that records where its values came from."""
         known = self.model_copy()
         known._origins = dict(origins)

@@ -41,7 +41,7 @@ class Records(Section):
     headers: Parts = Field(default={})
 
     @model_validator(mode="after")
-    def _subjects_are_plain(self) -> "Records":
+    def _subjects_are_plain(self) -> Records:
         """Consumers look for an id in the context of their URL."""
         problem = "must be a subject without a context; end schema_registry.url in /contexts/.NAME"
         refuse(
@@ -52,7 +52,7 @@ class Records(Section):
         return self
 
     @model_validator(mode="after")
-    def _names_are_valid(self) -> "Records":
+    def _names_are_valid(self) -> Records:
         refuse(name_violations(self.value, self.headers))
         return self
 

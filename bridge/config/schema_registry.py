@@ -44,7 +44,7 @@ class SchemaRegistry(Section):
     timeout_ms: Annotated[WholeNumber, Field(ge=100, le=30_000)] = 3_000
 
     @model_validator(mode="after")
-    def _keys_fit_together(self) -> "SchemaRegistry":
+    def _keys_fit_together(self) -> SchemaRegistry:
         refuse([*self._url_problems(), *self._login_problems()])
         return self
 

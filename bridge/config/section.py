@@ -30,7 +30,7 @@ class Section(BaseModel):
         frozen=True, strict=True, extra="forbid", hide_input_in_errors=True, validate_default=True
     )
 
-    def overridden_by(self, own: "Section | None") -> Self:
+    def overridden_by(self, own: Section | None) -> Self:
         """Return this section with the keys that `own` sets explicitly."""
         if own is None:
             return self

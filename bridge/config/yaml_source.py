@@ -145,7 +145,7 @@ def _compose(source: Source, content: bytes | str) -> list[Node]:
         return []
     except LimitError:
         raise
-    except (AssertionError, OverflowError, ValueError):  # ruamel has no error of its own for these
+    except AssertionError, OverflowError, ValueError:  # ruamel has no error of its own for these
         what = r"not YAML: a %YAML directive or a \U escape is out of range"
         source.problems.append(Problem(what, origin=source.name))
         return []

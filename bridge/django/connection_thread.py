@@ -10,7 +10,7 @@ from contextvars import copy_context
 from functools import partial
 from queue import SimpleQueue
 from threading import Thread
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 from django.db import Error, connections
 
@@ -18,8 +18,7 @@ from bridge.django.unpooled import unpooled_connections, use_connections
 
 __all__ = ["ConnectionThread"]
 
-T = TypeVar("T")
-_Outcome: TypeAlias = Future[tuple[Any, BaseException | None]]
+type _Outcome = Future[tuple[Any, BaseException | None]]
 
 _CANCEL_S: Final = 5.0
 
@@ -51,7 +50,7 @@ class ConnectionThread:
                 raise e.__cause__ from None
             raise
 
-    async def run(self, function: Callable[..., T], *arguments: object) -> T:
+    async def run[T](self, function: Callable[..., T], *arguments: object) -> T:
         """Return a function's result. If this is cancelled, the connection is abandoned."""
         if self.is_abandoned:
             raise ValueError("the connection is closed")

@@ -103,7 +103,7 @@ def _digest(alias: str, model: Any, max_rows: int | None) -> int | None:
         if max_rows is not None and rows[max_rows:].exists():
             return None
         for _, *values in rows.values_list("pk", *columns).iterator():
-            text = json.dumps(list(map(_as_dumped, columns.values(), values)))
+            text = json.dumps(list(map(_as_dumped, columns.values(), values, strict=True)))
             total += int.from_bytes(blake2b(text.encode(), digest_size=8).digest())
         return total % 2**63
     return None

@@ -98,7 +98,7 @@ class _Connection:
     def __delattr__(self, name: str) -> None:
         del vars(self.thread.driver)[name]  # mysqlclient refuses `delattr`
 
-    def cursor(self) -> "_Cursor":
+    def cursor(self) -> _Cursor:
         return _Cursor(self.thread)
 
     def commit(self) -> None:

@@ -167,7 +167,7 @@ class ProjectionSkippedEvent(_RecordRow):
 
 
 class _TableQuerySet(models.QuerySet["ProjectionTable"]):
-    def iterator(self, *arguments: Any, **options: Any) -> Iterator["ProjectionTable"]:
+    def iterator(self, *arguments: Any, **options: Any) -> Iterator[ProjectionTable]:
         """Serve `dumpdata` with the tables' sizes. A size that a load has not reached is kept."""
         connection = connections[self.db]
         for row in list(super().iterator(*arguments, **options)):

@@ -5,7 +5,7 @@ import re
 import time
 from collections.abc import Callable, Generator, Mapping
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import psycopg
 from psycopg import generators, waiting
@@ -30,7 +30,6 @@ __all__ = [
     "with_defaults",
 ]
 
-T = TypeVar("T")
 Wait = Callable[[Generator[Any, Any, Any]], Any]
 
 _KEEPALIVES: Final = {
@@ -101,7 +100,7 @@ class Connection(psycopg.Connection[TupleRow]):
     timeout_s: float | None = None
     waiting: Callable[[], AbstractContextManager[None]] = nullcontext
 
-    def wait(self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
+    def wait[T](self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
         """Run one exchange with the server, as psycopg does for every statement."""
         with self.waiting():
             return super().wait(_limited(gen, self.pgconn, self.timeout_s), *args, **kwargs)
@@ -110,7 +109,7 @@ class Connection(psycopg.Connection[TupleRow]):
 class AsyncConnection(psycopg.AsyncConnection[TupleRow]):
     """Closes itself when the server stays silent for `RESPONSE_TIMEOUT_S`."""
 
-    async def wait(self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
+    async def wait[T](self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
         """Run one exchange with the server, as psycopg does for every statement."""
         return await super().wait(_limited(gen, self.pgconn, None), *args, **kwargs)
 
@@ -124,7 +123,7 @@ def blocking_wait(connection: Any, check: Callable[[], None]) -> Wait:
     limit_s = None if isinstance(connection, AsyncConnection) else math.inf  # an application's
     pgconn = connection.pgconn
 
-    def wait(exchange: Generator[Any, Any, T]) -> T:
+    def wait[T](exchange: Generator[Any, Any, T]) -> T:
         return waiting.wait(_limited(exchange, pgconn, limit_s, check), pgconn.socket, 0.1)
 
     return wait
@@ -158,7 +157,7 @@ class RepeatedWrite:
         return count
 
 
-def _limited(
+def _limited[T](
     exchange: Generator[Any, Any, T],
     pgconn: PGconn,
     timeout_s: float | None,

@@ -15,7 +15,7 @@ _LOGIN_OPTION: Final = re.compile(r"(?<=[?&])(user|username|password|passwd)=[^&
 class UrlSource(Protocol):
     """The origin of a `RenewableUrl`."""
 
-    def read(self) -> "RenewableUrl":
+    def read(self) -> RenewableUrl:
         """Return the URL to connect with now; thread-safe, and never fails."""
 
 

@@ -43,7 +43,7 @@ def sqlalchemy_url(given: str | URL, what: str) -> URL:
     """
     try:
         url = make_url(_hosts_as_options(given) if isinstance(given, str) else given)
-    except (ArgumentError, ValueError):
+    except ArgumentError, ValueError:
         # Not chained: SQLAlchemy may quote the password.
         raise ConfigError(
             f"{what} cannot be understood", "give one like postgresql://user@host:5432/database"

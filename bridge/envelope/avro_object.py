@@ -5,7 +5,7 @@ import json
 from collections.abc import Callable
 from functools import cached_property
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from fastavro import parse_schema, schemaless_reader, schemaless_writer
 from fastavro.schema import fingerprint, to_parsing_canonical_form
@@ -15,7 +15,6 @@ from bridge.errors import OperatorError
 
 __all__ = ["AvroObject", "Record", "schema_text"]
 
-T = TypeVar("T")
 Record = dict[str, Any]
 """A decoded Avro record."""
 
@@ -44,7 +43,7 @@ class AvroObject:
         schemaless_writer(out, schema, record, strict=True)
         return out.getvalue()
 
-    def decode(self, data: bytes, convert: Callable[[Record], T]) -> T:
+    def decode[T](self, data: bytes, convert: Callable[[Record], T]) -> T:
         """Decode a record of any known schema, and return `convert(record)`.
 
         Raises:

@@ -71,7 +71,7 @@ def _unquoted(text: bytes) -> bytes:
     try:
         found = json.loads(text)
         return str(found["payload"] if isinstance(found, dict) else found).encode()
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return text
 
 
@@ -109,7 +109,7 @@ class CutOver:
     finished: bool = False
 
     @classmethod
-    def from_notes(cls, notes: Mapping[str, bytes]) -> "CutOver | None":
+    def from_notes(cls, notes: Mapping[str, bytes]) -> CutOver | None:
         """Return the journal's cut-over, if any. Raises OperatorError if a note is corrupt."""
         if _NOTE not in notes:
             return None

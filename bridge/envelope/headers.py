@@ -181,7 +181,7 @@ class HeaderFactory:
             keys = list(map(str.encode, ids))
             kinds = self.kinds(zip(event_types, content_types, tags, strict=True))
             encoded = list(map(self._framed_metadata, metadata)) if any(metadata) else []
-        except (UnicodeEncodeError, ReservedHeaderError):
+        except UnicodeEncodeError, ReservedHeaderError:
             return None
         if 0 in b"".join(keys) or any(map(_HAS_NUL, kinds)):
             return None
@@ -189,7 +189,7 @@ class HeaderFactory:
         if 0 in b"".join(encoded) and any("\0" in value for _, value in chain(*metadata)):
             return None
         sizes = [kind[2] + 3 * len(key) for key, kind in zip(keys, kinds, strict=True)]
-        sizes = list(map(add, sizes, map(len, encoded))) if encoded else sizes
+        sizes = list(map(add, sizes, map(len, encoded), strict=True)) if encoded else sizes
         return HeaderParts(keys, list(map(self._hashes.__getitem__, ids)), kinds, sizes, encoded)
 
     def kinds(self, keys: Iterable[_KindKey]) -> list[Kind]:
@@ -240,14 +240,14 @@ class HeaderFactory:
         _, numbers, payloads, _, times, _, _, metadata, _ = zip(*rows, strict=True)
         *_, counts, middles, ends = zip(*kinds, strict=True)
         sized, key_sizes = VARINTS.__getitem__, list(map(len, keys))
-        framed_keys = list(map(add, map(sized, key_sizes), keys))
+        framed_keys = list(map(add, map(sized, key_sizes), keys, strict=True))
         digits = list(map(b"%d".__mod__, numbers))
         columns: list[Iterable[bytes]] = [
             framed_keys,
             map(sized, map(len, payloads)),
             payloads,
-            map(_BEFORE_ID.__getitem__, map(add, counts, map(len, metadata))),
-            map(_ID_SIZES.__getitem__, map(add, key_sizes, map(len, digits))),
+            map(_BEFORE_ID.__getitem__, map(add, counts, map(len, metadata), strict=True)),
+            map(_ID_SIZES.__getitem__, map(add, key_sizes, map(len, digits), strict=True)),
             *(keys, repeat(b"/"), digits, middles, framed_keys),
             map(self._framed_times(times).__getitem__, times),
             *(map(bytes.zfill, digits, repeat(20)), repeat(_PARTITION_KEY), framed_keys, ends),

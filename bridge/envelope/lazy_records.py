@@ -52,7 +52,7 @@ class LazyRecords(Sequence[_OfRow]):
         ]
         return map(new_record, records)
 
-    def redirected(self, topic: str, header: Header) -> "LazyRecords":
+    def redirected(self, topic: str, header: Header) -> LazyRecords:
         """Return each row's first record, for another topic and with one more header."""
         moved = {targets: ((topic, targets[0][1]),) for targets in set(self.targets)}
         targets = list(map(moved.__getitem__, self.targets))
@@ -72,8 +72,8 @@ class LazyRecords(Sequence[_OfRow]):
     @overload
     def __getitem__(self, at: int) -> _OfRow: ...
     @overload
-    def __getitem__(self, at: slice) -> "LazyRecords": ...
-    def __getitem__(self, at: int | slice) -> "_OfRow | LazyRecords":
+    def __getitem__(self, at: slice) -> LazyRecords: ...
+    def __getitem__(self, at: int | slice) -> _OfRow | LazyRecords:
         if isinstance(at, int):
             index = range(len(self))[at]
             [records] = self[index : index + 1]

@@ -50,7 +50,7 @@ class LostEvents:
     events: tuple[LostEvent, ...]
 
     @classmethod
-    def of(cls, events: Iterable[LostEvent], at_ms: int) -> "LostEvents":
+    def of(cls, events: Iterable[LostEvent], at_ms: int) -> LostEvents:
         """Count the events, and list as many as fit."""
         listed: list[LostEvent] = []
         count = size = 0
@@ -60,7 +60,7 @@ class LostEvents:
         return cls(at_ms, count, tuple(listed))
 
     @classmethod
-    def from_notes(cls, notes: Mapping[str, bytes]) -> "LostEvents | None":
+    def from_notes(cls, notes: Mapping[str, bytes]) -> LostEvents | None:
         """Return the latest loss, or None without one; raises `OperatorError` if it is corrupt."""
         if _NOTE not in notes:
             return None

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.parking import (
@@ -34,8 +33,6 @@ __all__ = [
     "truncate_text",
 ]
 
-K = TypeVar("K")
-V = TypeVar("V")
 
 _ENTITY = AvroObject("parked entity", "parked-entity-2.avsc", "parked-entity.avsc")
 _REGISTRY_SENTENCE = "it waits for the schema registry, and is released when that is back"
@@ -237,7 +234,7 @@ class ParkedLedger:
         if key in self.entities:
             self.entities[key] = self.entities[key].with_chunks(chunks)
 
-    def add(self, other: "ParkedLedger") -> None:
+    def add(self, other: ParkedLedger) -> None:
         """Merge another shard's ledger; shards have no entity in common."""
         self.entities |= other.entities
         self.requests |= other.requests
@@ -259,7 +256,7 @@ def _parse_key(data: bytes) -> tuple[ParkingKey, str | None]:
     return parking_key(persistence_id_text(pid), aggregate_type), aggregate_type
 
 
-def _put(found: dict[K, V], key: K, value: V | None) -> None:
+def _put[K, V](found: dict[K, V], key: K, value: V | None) -> None:
     if value is None:
         found.pop(key, None)
     else:

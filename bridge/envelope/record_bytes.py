@@ -6,7 +6,7 @@ https://kafka.apache.org/documentation/#record
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 __all__ = [
     "VARINTS",
@@ -18,13 +18,12 @@ __all__ = [
     "with_header",
 ]
 
-T = TypeVar("T")
 _Header = tuple[str, str | bytes | None]
 _NULL = b"\x01"  # the length -1
 _TWO_BYTES = range(-8192, 8192)
 
 
-class SmallKeyCache(dict[int, T]):
+class SmallKeyCache[T](dict[int, T]):
     """A function of an integer, with the results for small ones kept: a look-up beats any call."""
 
     def __init__(self, compute: Callable[[int], T]) -> None:

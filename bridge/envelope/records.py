@@ -312,7 +312,7 @@ class RowEncoder:
             records, sizes = formatted, _formatted_sizes(formatted)
             if max(sizes) > min(target.max_bytes for target in used.values()):
                 return None
-        sizes_in_all_topics = list(map(mul, sizes, map(len, partitions)))
+        sizes_in_all_topics = list(map(mul, sizes, map(len, partitions), strict=True))
         return EncodedBlock(rows, records, sizes_in_all_topics, partitions)
 
     def _encode_each(

@@ -87,7 +87,7 @@ class TopicNames:
         exclude: tuple[str, ...] = (),
         mapping: dict[str, str] | None = None,
         everything: str | None = None,
-        others: Sequence["TopicNames"] = (),
+        others: Sequence[TopicNames] = (),
         key_hash: KeyHash = java_hash,
         may_hold_foreign_records: bool = False,
         compacted: Sequence[str] = (),

@@ -30,7 +30,7 @@ class Logger:
         self._logger = logger
         self._fields = fields
 
-    def bind(self, **fields: object) -> "Logger":
+    def bind(self, **fields: object) -> Logger:
         """Return a logger that adds `fields` to every record."""
         return Logger(self._logger, {**self._fields, **fields})
 

@@ -75,7 +75,7 @@ class ClientLogLimit(logging.Filter):
             return True
         try:
             text = record.getMessage()
-        except (TypeError, ValueError):  # the handler reports it; a filter must not raise
+        except TypeError, ValueError:  # the handler reports it; a filter must not raise
             return True
         if text.startswith("TXNERR") and "(_PURGE_" in text:
             return False  # the publisher has dropped these records itself, and logs why

@@ -20,7 +20,7 @@ _PREVIEW_CHARACTERS = 120
 
 def tail_tag(
     config: Config, journal: str, tag: str, *, from_beginning: bool
-) -> Generator[LogRecord, None, None]:
+) -> Generator[LogRecord]:
     """Yield the committed records of the tag's topic as they arrive, forever.
 
     If there is no such topic, `tag` may also be the name of a topic.

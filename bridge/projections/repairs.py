@@ -107,7 +107,7 @@ class Repairs:
                     )
                     for resetter in resetters:
                         await resetter.call_with_transaction(tx)
-            except (RepeatBatchError, ConflictError):
+            except RepeatBatchError, ConflictError:
                 continue
             except BridgeError:
                 raise
@@ -161,7 +161,7 @@ class Repairs:
             try:
                 async with self.control.take(self._name, letter) as tx:
                     await self._deliverer.deliver([letter.event], tx)
-            except (ClaimLostError, ConflictError, RepeatBatchError):
+            except ClaimLostError, ConflictError, RepeatBatchError:
                 continue
             except BridgeError:
                 raise

@@ -58,7 +58,7 @@ class Runnable(Protocol):
 class Running:
     """A handle on a running projection."""
 
-    def __init__(self, worker: Runnable, task: "asyncio.Task[None]") -> None:
+    def __init__(self, worker: Runnable, task: asyncio.Task[None]) -> None:
         self._worker = worker
         self._task = task
 
@@ -115,7 +115,7 @@ async def _as_task(worker: Runnable, context: Context) -> AsyncIterator[Running]
     task = asyncio.create_task(worker.run(), name="bridge-projection", context=context)
     inside, interrupted = True, False
 
-    def interrupt(ended: "asyncio.Task[None]") -> None:
+    def interrupt(ended: asyncio.Task[None]) -> None:
         nonlocal interrupted
         if inside and (ended.cancelled() or ended.exception() is not None):
             interrupted = True

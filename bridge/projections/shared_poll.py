@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from bridge import span_hooks
 from bridge.core.model.backoff import Backoff
@@ -42,7 +42,7 @@ class Waiter:
     remark: str = ""
 
 
-Poll: TypeAlias = Callable[[Sequence[Waiter]], Awaitable[list[Waiter]]]
+type Poll = Callable[[Sequence[Waiter]], Awaitable[list[Waiter]]]
 """Returns the waiters whose events are applied."""
 
 

@@ -4,21 +4,21 @@ import inspect
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
-from typing import Any, Final, Literal, TypeAlias, cast
+from typing import Any, Final, Literal, cast
 
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.projections.handlers.dispatch import Dispatcher
 from bridge.projections.handlers.hosting import PLAIN_ONLY, HandlerHost
 from bridge.projections.handlers.sessions import session_class_of
-from bridge.projections.handlers.signatures import is_async, is_generator
+from bridge.projections.handlers.signatures import is_async, is_generator, signature_of
 from bridge.projections.handlers.time_limit import NOT_GIVEN
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.stores.memory import MemoryStore
 
 __all__ = ["NAME", "ProjectionSpec", "Start"]
 
-Start: TypeAlias = Literal["beginning", "earliest-available", "now"]
+type Start = Literal["beginning", "earliest-available", "now"]
 
 NAME: Final = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 _DELIVERIES: Final = ("exactly_once", "at_least_once")
@@ -128,7 +128,7 @@ def _require_callable(
             f"{where}: {name} is a generator, whose body would never run", "remove its `yield`"
         )
     try:
-        inspect.signature(function).bind(*arguments)
+        signature_of(function).bind(*arguments)
     except TypeError as e:
         raise ConfigError(
             f"{where}: {name} does not fit {use}", f"it is called with ({', '.join(arguments)})"

@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
@@ -30,7 +30,6 @@ __all__ = ["WAIT_IN_ATOMIC", "wait_for_event", "wait_for_event_sync"]
 
 _log = get_logger("bridge.projection")
 
-T = TypeVar("T")
 
 _polls: Final = WeakValueDictionary[tuple[int, asyncio.AbstractEventLoop], SharedPoll]()
 """By the store's id and the event loop. Each lives as long as it has waiters."""
@@ -204,7 +203,7 @@ async def _poll(store: SqlStore, waiters: Sequence[Waiter]) -> list[Waiter]:
     return await asyncio.shield(_run_in(home or background.loop(), run()))
 
 
-async def _run_in(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> T:
+async def _run_in[T](loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> T:
     if loop is asyncio.get_running_loop():
         return await work
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop))

@@ -72,7 +72,7 @@ class Digests(NamedTuple):
     value: int | None
     headers: int | None
 
-    def differences(self, other: "Digests") -> Part:
+    def differences(self, other: Digests) -> Part:
         """Return the parts that differ."""
         return Part(
             Part.PARTITION * (self.partition != other.partition)
@@ -104,7 +104,7 @@ class ComparedRecord(NamedTuple):
         """Return the values of a header. Consumers get the last one."""
         return [value for other, value in self.headers if other == name]
 
-    def differing_headers(self, other: "ComparedRecord") -> list[str]:
+    def differing_headers(self, other: ComparedRecord) -> list[str]:
         """Return the names of the headers that differ."""
         names = sorted({name for name, _ in (*self.headers, *other.headers)})
         return [name for name in names if self.header(name) != other.header(name)]

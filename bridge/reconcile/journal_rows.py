@@ -22,9 +22,7 @@ STALL_PAUSE_S = 0.1
 """Poll interval while the journal is stalled."""
 
 
-def rows_from(
-    context: JournalContext, start: Cursor
-) -> Generator[tuple[JournalRow, bool], None, None]:
+def rows_from(context: JournalContext, start: Cursor) -> Generator[tuple[JournalRow, bool]]:
     """Yield each row after the cursor, and whether it belongs to the backfill."""
     _log.info("reading_journal")
     journal = context.open_reader()

@@ -70,7 +70,7 @@ class Placement:
             return persistence_id
         try:
             return self._format.key(topic, persistence_id.decode())
-        except (UnicodeDecodeError, UnencodableError):
+        except UnicodeDecodeError, UnencodableError:
             return None
 
     def partition(self, topic: str, persistence_id: bytes) -> int | None:

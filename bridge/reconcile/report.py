@@ -4,7 +4,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Generic, TypeVar
 
 from bridge.errors import ErrorCode, OperatorError
 
@@ -20,9 +19,6 @@ class ReportKind(Enum):
     def __init__(self, key: str, meaning: str) -> None:
         self.key = key
         self.meaning = meaning
-
-
-K = TypeVar("K", bound=ReportKind)
 
 
 def shown_id(persistence_id: bytes) -> str:
@@ -57,7 +53,7 @@ class Example:
         return text if self.detail is None else f"{text}: {self.detail}"
 
 
-class Findings(Generic[K]):
+class Findings[K: ReportKind]:
     """Counts findings by their kind, and keeps the first examples of each."""
 
     def __init__(self, kinds: type[K]) -> None:

@@ -1,7 +1,6 @@
 """Open the journal's side of a comparison."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
@@ -13,8 +12,6 @@ from bridge.kafka.factory import published_heads
 
 __all__ = ["open_current_source", "open_source"]
 
-
-State = TypeVar("State")
 
 _RETRIES = 10
 """A retry fails only if relays release the new cursor's log too, in the moment after it is read."""
@@ -33,7 +30,7 @@ def open_source(
     return open_verify_source(context.config, context.name, at, heads, contents=contents)
 
 
-def open_current_source(
+def open_current_source[State](
     context: JournalContext,
     state: State,
     read_again: Callable[[], State],

@@ -34,7 +34,7 @@ class Health:
     error: BridgeError | None = None
 
     @classmethod
-    def failing(cls, error: BridgeError) -> "Health":
+    def failing(cls, error: BridgeError) -> Health:
         """Return the health of a process that has this error."""
         return cls("needs_operator" if needs_operator(error) else "unavailable", error)
 

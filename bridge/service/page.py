@@ -28,7 +28,7 @@ def stylesheet() -> bytes:
 
 
 @cache
-def _environment() -> "Environment":
+def _environment() -> Environment:
     import jinja2  # noqa: PLC0415 - most processes are never asked for the page
 
     environment = jinja2.Environment(
@@ -58,7 +58,7 @@ def _time(at_ms: int | None) -> str | None:
         return None
     try:
         return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    except (OverflowError, OSError, ValueError):  # an event time can be any number
+    except OverflowError, OSError, ValueError:  # an event time can be any number
         return f"{at_ms} ms"
 
 

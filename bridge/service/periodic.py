@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bridge.drivers.failures import DeadlockError
 from bridge.errors import BridgeError, UnavailableError
@@ -16,7 +16,6 @@ __all__ = ["OVERDUE_S", "CheckOutcome", "PeriodicCheck", "failure_of", "overdue"
 
 _log = get_logger("bridge.service")
 
-T = TypeVar("T")
 
 OVERDUE_S = 20.0
 """Time-out of a reachability check. It exceeds the clients' own 10 to 15 s, so that their more
@@ -28,14 +27,14 @@ _END_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class CheckOutcome(Generic[T]):
+class CheckOutcome[T]:
     """The latest run of a check: a value or an error; neither before the first run has ended."""
 
     value: T | None = None
     error: BridgeError | None = None
 
 
-class PeriodicCheck(Generic[T]):
+class PeriodicCheck[T]:
     """Repeats a measurement on its own thread, so that a slow server delays no other check.
 
     Args:

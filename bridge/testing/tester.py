@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from tempfile import TemporaryDirectory
 from types import MappingProxyType
-from typing import Any, Final, NamedTuple, Self, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, Self
 from uuid import UUID
 
 from sqlalchemy import URL, Engine, Executable, MetaData, Row, text
@@ -30,10 +30,9 @@ from bridge.writer.events import Model, is_model_class
 
 __all__ = ["AsyncProjectionTester", "ProjectionTester", "make_events"]
 
-T = TypeVar("T")
-_Tested: TypeAlias = Projection | Callable[..., Any]
-_Tables: TypeAlias = MetaData | str | Sequence[str]
-_Database: TypeAlias = str | URL | Engine | AsyncEngine | None
+type _Tested = Projection | Callable[..., Any]
+type _Tables = MetaData | str | Sequence[str]
+type _Database = str | URL | Engine | AsyncEngine | None
 
 TOPIC: Final = "test.events"
 
@@ -248,7 +247,7 @@ class ProjectionTester:
         """See `AsyncProjectionTester.query`."""
         return self._run(partial(self._tester.query, statement, parameters))
 
-    def _run(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def _run[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         if self._runner is None:
             raise ConfigError("the tester is not open", "use it inside its `with` block")
         return self._runner.run(work())

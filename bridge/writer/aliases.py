@@ -11,14 +11,14 @@ gives a plain dataclass. A minor release may change it, so pyproject.toml bounds
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 __all__ = ["AliasTranslator", "fields_of", "nodes_of"]
 
-_Schema: TypeAlias = Mapping[str, Any]
+type _Schema = Mapping[str, Any]
 """A node of pydantic's core schema."""
 
-_Path: TypeAlias = list[str | int]
+type _Path = list[str | int]
 
 _WITH_FIELDS = ("model-fields", "dataclass-args", "typed-dict")
 _INNER = ("schema", "json_schema", "lax_schema", "arguments_schema")
@@ -183,7 +183,7 @@ def _has(value: Any, path: _Path) -> bool:
             if isinstance(value, str):
                 return False
             value = value[step]
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return False
     return True
 

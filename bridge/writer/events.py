@@ -5,7 +5,7 @@ Limits are checked when writing, because a relay that meets a bad row later can 
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, is_dataclass
-from typing import Any, ClassVar, Protocol, Self, TypeAlias
+from typing import Any, ClassVar, Protocol, Self
 
 from pydantic import BaseModel
 
@@ -36,7 +36,7 @@ class _Dataclass(Protocol):
     __dataclass_fields__: ClassVar[dict[str, Any]]
 
 
-Model: TypeAlias = BaseModel | _Dataclass
+type Model = BaseModel | _Dataclass
 
 
 def is_model_class(kind: object) -> bool:

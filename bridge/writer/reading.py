@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from bridge.writer.encoding import check_id
@@ -23,8 +23,6 @@ __all__ = [
     "read_events",
     "read_events_async",
 ]
-
-M = TypeVar("M", bound=Model)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,7 +42,7 @@ class RecordedEvent:
         """Parse the payload as JSON. Raises ValueError if it is not JSON."""
         return json.loads(self.payload)
 
-    def parse(self, model: builtins.type[M]) -> M:
+    def parse[M: Model](self, model: builtins.type[M]) -> M:
         """Return the payload as a typed handler gets it. Raises pydantic's ValidationError."""
         kind: builtins.type = model
         parsed: M = codec_of(kind).parse(self.payload)

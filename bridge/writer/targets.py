@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable
-from typing import Any, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol
 
 from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
@@ -42,14 +42,11 @@ class _AsyncpgConnection(Protocol):
     def is_in_transaction(self) -> bool: ...
 
 
-SyncTarget: TypeAlias = (
+type SyncTarget = (
     Connection | Session | scoped_session[Any] | _PsycopgConnection | _DjangoConnection
 )
-AsyncTarget: TypeAlias = (
-    AsyncConnection | AsyncSession | _PsycopgAsyncConnection | _AsyncpgConnection
-)
+type AsyncTarget = AsyncConnection | AsyncSession | _PsycopgAsyncConnection | _AsyncpgConnection
 
-T = TypeVar("T")
 
 _SYNC = "Connection or Session of SQLAlchemy, or a connection of psycopg 3 or Django"
 _ASYNC = "AsyncConnection or AsyncSession of SQLAlchemy, or a connection of psycopg 3 or asyncpg"
@@ -65,7 +62,7 @@ def table_of(call: str, target: SyncTarget, schema: str | None) -> EventTable:
     return SqlAlchemyTable(connection_of(call, target), in_schema(schema))
 
 
-async def run_async(
+async def run_async[T](
     call: str, target: AsyncTarget, schema: str | None, function: Callable[[EventTable], T]
 ) -> T:
     """Call `function` with the table in an asyncio target's transaction. Raises ConfigError."""
@@ -85,7 +82,7 @@ def connection_of(call: str, target: SyncTarget) -> Connection:
     raise ConfigError(f"{call} got {type(target).__name__}, not {_SYNC}", hint)
 
 
-async def run_sync(call: str, target: AsyncTarget, function: Callable[[SyncTarget], T]) -> T:
+async def run_sync[T](call: str, target: AsyncTarget, function: Callable[[SyncTarget], T]) -> T:
     """Call `function` with the synchronous form of a target of SQLAlchemy. Raises ConfigError."""
     if isinstance(target, AsyncConnection | AsyncSession):
         return await target.run_sync(function)

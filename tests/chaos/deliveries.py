@@ -73,7 +73,7 @@ class Deliveries:
 
         def arrived() -> bool:
             meanwhile()
-            return all(map(ge, self._counts(), enough))
+            return all(map(ge, self._counts(), enough, strict=True))
 
         wait_until(arrived, timeout_s, f"{number} more deliveries in each partition")
 

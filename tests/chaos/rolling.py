@@ -89,7 +89,7 @@ def _leads(cluster: Cluster, name: str) -> bool:
     return name in cluster.leaders()
 
 
-def _measured(stream: "_Stream", deliveries: Deliveries, began_s: float, calm_s: float) -> Rolling:
+def _measured(stream: _Stream, deliveries: Deliveries, began_s: float, calm_s: float) -> Rolling:
     before, during = [], []
     for event, committed_s in stream.committed_s.items():
         latency_s = deliveries.arrivals_s[event] - committed_s

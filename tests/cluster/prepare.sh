@@ -24,13 +24,17 @@ if [ ! -x "$CLUSTER_CACHE/conda/bin/kubelet" ]; then
 fi
 
 buildah=(buildah --root "$CLUSTER_CACHE/store" --runroot "$CLUSTER_CACHE/store-run" --storage-driver overlay)
-base=localhost/python-base:bookworm
+base=localhost/python-base:$(cat .python-version)
 sandbox=localhost/sandbox:test
-if ! "${buildah[@]}" inspect --type image $sandbox >/dev/null 2>&1; then
-  mmdebstrap --quiet --variant=minbase --include=python3-venv,python-is-python3,ca-certificates \
+if ! "${buildah[@]}" inspect --type image $base >/dev/null 2>&1; then
+  mmdebstrap --quiet --variant=minbase --include=ca-certificates \
     --dpkgopt='path-exclude=/usr/share/'{doc,man,locale}'/*' bookworm "$scratch/base.tar" </dev/null
   container=$("${buildah[@]}" from scratch)
   "${buildah[@]}" add -q "$container" "$scratch/base.tar" / >/dev/null
+  # Debian's Python is too old.
+  micromamba create -q -y --override-channels -c conda-forge -p "$scratch/python" \
+    --relocate-prefix /usr/local python="$(cat .python-version)" pip
+  "${buildah[@]}" add -q "$container" "$scratch/python" /usr/local >/dev/null
   "${buildah[@]}" config --env PATH=/usr/local/bin:/usr/bin:/bin --env LANG=C.UTF-8 "$container"
   "${buildah[@]}" commit -q --rm "$container" $base >/dev/null
   # Holds a pod's namespaces open, in place of Kubernetes' pause image.

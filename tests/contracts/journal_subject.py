@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from copy import copy
 from dataclasses import replace
-from typing import ClassVar, Protocol, TypeVar
+from typing import ClassVar, Protocol
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
@@ -52,9 +52,6 @@ class _Closable(Protocol):
     def close(self) -> None: ...
 
 
-T = TypeVar("T", bound=_Closable)
-
-
 class JournalSubject(ABC):
     """A backend with an empty journal.
 
@@ -86,7 +83,7 @@ class JournalSubject(ABC):
         """Return a new adapter, not attached."""
         return self.close_later(self.make_journal(limits, start))
 
-    def close_later(self, adapter: T) -> T:
+    def close_later[T: _Closable](self, adapter: T) -> T:
         """Register the adapter for `close`, and return it."""
         self._adapters.append(adapter)
         return adapter
@@ -171,7 +168,7 @@ class Reading:
         """Persist another identity of the journal."""
         self._saved = encode_cursor(replace(self.cursor, identity=identity))
 
-    def twin(self) -> "Reading":
+    def twin(self) -> Reading:
         """Return another reader with the same cursor; restart it before use."""
         other = copy(self)
         other.journal = self._subject.journal(self._limits, self._start)

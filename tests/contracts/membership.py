@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Set
 from contextlib import suppress
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import pytest
 
@@ -20,8 +20,6 @@ _ENDLESS_SESSION_MS = 600_000
 _SHORT_SESSION_MS = 2_000
 _POLL_MS = 20.0
 _LETTING_GO_MS = 1_000.0
-
-T = TypeVar("T")
 
 
 class QueryableMembership(Membership, Protocol):
@@ -59,12 +57,12 @@ class GroupSubject(ABC):
     def until(self, predicate: Callable[[], object], what: str) -> None:
         """Wait for a condition, for far less time than the longest session timeout."""
 
-    def joined(self, owner: str, session_ms: int = _ENDLESS_SESSION_MS) -> "_Member":
+    def joined(self, owner: str, session_ms: int = _ENDLESS_SESSION_MS) -> _Member:
         """Return a member that runs in its own task."""
         self._members.append(_Member(self, owner, self.membership(owner, session_ms)))
         return self._members[-1]
 
-    def until_balanced(self, *members: "_Member") -> None:
+    def until_balanced(self, *members: _Member) -> None:
         """Wait until the members own all shards, spread as evenly as possible."""
 
         def shared() -> bool:
@@ -78,7 +76,7 @@ class GroupSubject(ABC):
         """Wait until the group is stable with exactly these members."""
         self.until(lambda: self.owners() == set(owners), f"the members are {owners}")
 
-    def ask(self, question: Callable[[], T]) -> T:
+    def ask[T](self, question: Callable[[], T]) -> T:
         """Run a blocking query and return its result; retry while the result is unknown."""
         answers: list[T] = []
 

@@ -54,7 +54,7 @@ class ContractWorker:
         self._subject = subject
         self.store = subject.store()
 
-    async def __aenter__(self) -> "ContractWorker":
+    async def __aenter__(self) -> ContractWorker:
         await self.store.open()
         return self
 

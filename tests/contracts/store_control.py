@@ -66,7 +66,7 @@ async def _reset(worker: ContractWorker) -> None:
         pass
 
 
-async def _let_run(task: "asyncio.Task[Any]") -> None:
+async def _let_run(task: asyncio.Task[Any]) -> None:
     """Give a task the chance to finish; a store with locks makes it wait instead."""
     await asyncio.wait({task}, timeout=0.2)
 

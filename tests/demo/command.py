@@ -22,7 +22,7 @@ def environment(folder: Path) -> Mapping[str, str]:
     return {**os.environ, "TMPDIR": str(folder), "PYTHONFAULTHANDLER": "1"}
 
 
-def start_demo(folder: Path, *arguments: str) -> "subprocess.Popen[str]":
+def start_demo(folder: Path, *arguments: str) -> subprocess.Popen[str]:
     """Start it without a terminal; temporary files go to `folder`, which is its own."""
     return subprocess.Popen(
         [sys.executable, "-m", "bridge", "demo", *arguments],
@@ -44,7 +44,7 @@ def run_demo(folder: Path, *arguments: str) -> Ended:
     return Ended(process.returncode, out, err)
 
 
-def interrupt(process: "subprocess.Popen[str]", number: signal.Signals) -> None:
+def interrupt(process: subprocess.Popen[str], number: signal.Signals) -> None:
     """Send the signal, and require that the demo prints only progress and the interruption."""
     process.send_signal(number)
     try:

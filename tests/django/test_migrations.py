@@ -141,7 +141,7 @@ def test_a_project_that_turns_the_migrations_off_gets_no_tables(use, tmp_path, c
 
 def test_a_test_database_in_memory_gets_the_tables(use):
     use(default=database_settings("sqlite:///:memory:"))
-    connection.creation.create_test_db(verbosity=0, serialize=False)
+    connection.creation.create_test_db(verbosity=0)
     try:
         assert _tables() == PROJECTION_TABLES | CHECK_TABLES | JOURNAL_TABLES
         assert _append_and_read() == ["Placed"]

@@ -27,7 +27,7 @@ __all__ = ["PatroniCluster", "patroni_cluster"]
 
 _MANUAL = Path(__file__).parents[2] / "docs/operations/failover.md"
 _ETCD = CondaPackage("etcd", "3.4")
-_PYTHON = CondaPackage("python", "3.12", public=True)  # Patroni runs as the server's user
+_PYTHON = CondaPackage("python", "3.14", public=True)  # Patroni runs as the server's user
 _PATRONI = ("patroni[etcd3]==4.1.5", "psycopg[binary]")
 _USER = "postgres" if os.geteuid() == 0 else None
 _LIMIT_S = 240.0
@@ -104,7 +104,7 @@ class _Node:
         with _HTTP.open(request, timeout=_LIMIT_S) as response:
             return response.read()
 
-    def hands_over_to(self, standby: "_Node") -> bool:
+    def hands_over_to(self, standby: _Node) -> bool:
         """Request a switch-over. Return False if the standby is not yet synchronous.
 
         Before PostgreSQL 17, Patroni restarts a standby to copy a slot to it. The copy is usable

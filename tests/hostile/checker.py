@@ -124,7 +124,7 @@ def _event_id(record: Record) -> EventId | None:
     """The event that the value names; None when it names none."""
     try:
         persistence_id, sequence_nr = json.loads(record.value or b"")["id"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
     return EventId(persistence_id, sequence_nr)
 

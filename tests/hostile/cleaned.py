@@ -4,14 +4,13 @@ Writers insert each event into `outbox`, and into their own table `events`, whic
 """
 
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.hostile.mysql import MysqlTarget
 from tests.hostile.targets import StoredJournal, Target
 
 __all__ = ["CLEANED_BINLOG", "CLEANED_WAL", "envelope_of", "is_cleaned", "shaped"]
 
-T = TypeVar("T", Target, MysqlTarget)
 
 _COLUMNS = (
     "persistence_id varchar(255) NOT NULL, sequence_nr bigint NOT NULL, payload text, tags text"
@@ -65,7 +64,7 @@ CLEANED_BINLOG = MysqlTarget(
 )
 
 
-def shaped(target: T) -> T:
+def shaped[T: (Target, MysqlTarget)](target: T) -> T:
     """Return the same journal, whose records have a header and an envelope."""
     return replace(
         target, name=f"{target.name}-shaped", journal={**target.journal, "records": _SHAPE}

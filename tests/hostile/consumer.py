@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from typing import TypeVar, cast
+from typing import cast
 
 from confluent_kafka import (
     Consumer,
@@ -26,7 +26,6 @@ _LINGER_S = 0.1
 """How long `consume` waits for a full batch."""
 
 Ends = dict[tuple[str, int], int]
-T = TypeVar("T")
 
 
 class TopicReader:
@@ -130,7 +129,7 @@ class TopicReader:
 
         return self._try_request(ask) or {}
 
-    def _try_request(self, request: Callable[[], T]) -> T | None:
+    def _try_request[T](self, request: Callable[[], T]) -> T | None:
         """Return the response, or None after an error; the next request uses a new client.
 
         Brokers that are starting, stopping or newly elected return many transient errors. A

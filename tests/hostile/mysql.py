@@ -56,7 +56,7 @@ class MysqlTarget(TextTagsTarget):
 
     product: str = "mariadb"
 
-    def on(self, product: str) -> "MysqlTarget":
+    def on(self, product: str) -> MysqlTarget:
         """Return this target for one server product: ``mariadb`` or ``mysql``."""
         return replace(self, name=f"{product}-{self.name}", product=product)
 

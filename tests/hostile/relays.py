@@ -139,7 +139,7 @@ class Bridge:
             code = run(["-c", str(self.config), *arguments])
         return Ended(code, out.getvalue(), err.getvalue())
 
-    def but_for(self, key: str, value: object, name: str) -> "Bridge":
+    def but_for(self, key: str, value: object, name: str) -> Bridge:
         """Return a copy whose configuration file, `name`, overrides one dotted key."""
         yaml = YAML(typ="safe")
         config = yaml.load(self.config)

@@ -87,7 +87,7 @@ class Proxy:
             self._commits_before = after_commits
             self._to_lose[api] = number
 
-    def advertise(self, other: "Proxy") -> None:
+    def advertise(self, other: Proxy) -> None:
         """Send the clients that bootstrap here to another proxy of the same broker."""
         self._instead = other._instead
 
@@ -130,7 +130,7 @@ class Proxy:
             self._pump(lambda link=link: self._requests(link), link)  # type: ignore[misc]
             self._pump(lambda link=link: self._answers(link), link)  # type: ignore[misc]
 
-    def _pump(self, work: Callable[[], None], link: "_Link") -> None:
+    def _pump(self, work: Callable[[], None], link: _Link) -> None:
         def run() -> None:
             try:
                 work()
@@ -141,7 +141,7 @@ class Proxy:
 
         threading.Thread(target=run, daemon=True).start()
 
-    def _requests(self, link: "_Link") -> None:
+    def _requests(self, link: _Link) -> None:
         while (frame := _read_frame(link.client, self._closed)) is not None:
             api, _, correlation = struct.unpack_from(">hhi", frame)
             if len(frame) > self.max_request_bytes:
@@ -152,7 +152,7 @@ class Proxy:
                 link.waiting[correlation] = api
             link.broker.sendall(struct.pack(">i", len(frame)) + frame)
 
-    def _answers(self, link: "_Link") -> None:
+    def _answers(self, link: _Link) -> None:
         while (frame := _read_frame(link.broker, self._closed)) is not None:
             (correlation,) = struct.unpack_from(">i", frame)
             with link.lock:

@@ -24,7 +24,7 @@ class KeptHeads:
         """Commit the heads that pass deleted events."""
         self._committed |= heads
 
-    def view(self) -> "KeptHeads":
+    def view(self) -> KeptHeads:
         """Return another reader of the heads that are committed by now."""
         other = KeptHeads()
         other.move(self._committed)

@@ -33,7 +33,7 @@ Row = tuple[str, int, bytes | None, tuple[str, ...], int]
 class Writer:
     """Buffers events until `commit`, because these stores have no transactions."""
 
-    def __init__(self, subject: "UnorderedSubject") -> None:
+    def __init__(self, subject: UnorderedSubject) -> None:
         self._subject = subject
         self._rows: list[Row] = []
         self._mark = 0

@@ -90,13 +90,13 @@ class Shop:
             yield
             relay.terminate()
 
-    def connect(self, application: str = "shop") -> "psycopg.Connection[Any]":
+    def connect(self, application: str = "shop") -> psycopg.Connection[Any]:
         """A session with a transaction of its own."""
         return psycopg.connect(self.url, application_name=application)
 
     def append(
         self,
-        conn: "psycopg.Connection[Any]",
+        conn: psycopg.Connection[Any],
         pid: str,
         nr: int,
         tags: Sequence[str] = ("red",),

@@ -38,7 +38,7 @@ def folder(tmp_path: Path, shop: Shop, model: ReadModel) -> Path:
 
 
 @contextmanager
-def project(folder: Path, *arguments: str) -> Iterator["subprocess.Popen[str]"]:
+def project(folder: Path, *arguments: str) -> Iterator[subprocess.Popen[str]]:
     command = [sys.executable, "-m", "bridge", "project", *arguments]
     with subprocess.Popen(
         command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True

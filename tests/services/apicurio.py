@@ -12,7 +12,6 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.services.conda import CondaPackage
 from tests.services.maven import ServerJars
 from tests.services.ports import reserve_port
 from tests.services.processes import (
@@ -25,7 +24,6 @@ from tests.services.processes import (
 __all__ = ["Apicurio", "local_apicurio"]
 
 _DISTRIBUTION = ServerJars("apicurio")
-_JAVA = CondaPackage("openjdk", "21")  # newer than Debian's
 _READY_LIMIT_S = 150.0
 _RESPONSE_LIMIT_S = 30
 
@@ -42,7 +40,6 @@ class Apicurio:
         folder = scratch_folder("apicurio")
         self._data = folder / "data"
         with tarfile.open(next(_DISTRIBUTION.folder().glob("*.tar.gz"))) as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)
             archive.extractall(folder)
         settings = {
             "quarkus.http.host": "127.0.0.1",
@@ -60,7 +57,7 @@ class Apicurio:
             "apicurio.datasource.password": "sa",
             "apicurio.rules.global.compatibility": "BACKWARD",
         }
-        command = [str(_JAVA.program("java")), "-Xmx384m", "-XX:+UseSerialGC"]
+        command = ["java", "-Xmx384m", "-XX:+UseSerialGC"]
         command += [f"-D{name}={value}" for name, value in settings.items()]
         command += ["-jar", str(next(folder.rglob("quarkus-run.jar")))]
         self._runner = ProcessRunner(command, folder, signal.SIGTERM)

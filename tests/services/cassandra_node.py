@@ -3,6 +3,7 @@
 import signal
 from pathlib import Path
 
+from tests.services.conda import CondaPackage
 from tests.services.maven import ServerJars
 from tests.services.processes import ProcessRunner, scratch_folder
 
@@ -41,6 +42,9 @@ _OPENED = (
     "jdk.management/com.sun.management.internal",
 )
 """JDK packages whose internals Cassandra accesses."""
+
+_JAVA = CondaPackage("openjdk", "17")
+"""The newest on which Cassandra 5.0 starts: it installs a security manager."""
 
 _SETTINGS = """\
 cluster_name: bridge-test
@@ -130,7 +134,7 @@ def _command(jars: Path, folder: Path, *, durable: bool) -> list[str]:
     }
     (agent,) = jars.glob("jamm-*.jar")
     return [
-        "java",
+        str(_JAVA.program("java")),
         *_HEAP,
         "-XX:MaxDirectMemorySize=128m",
         f"-javaagent:{agent}",

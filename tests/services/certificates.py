@@ -21,7 +21,7 @@ class Identity:
         self.subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         now, signer = datetime.datetime.now(datetime.UTC), issuer or self
         names = [x509.DNSName(name), *(x509.IPAddress(ip_address(one)) for one in addresses)]
-        # Python 3.13 verifies strictly: it requires key identifiers, and a CA's key usage.
+        # Python verifies strictly: it requires key identifiers, and a CA's key usage.
         signed_by = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.key.public_key())
         usage = x509.KeyUsage(True, False, False, False, True, issuer is None, False, False, False)
         self.certificate = (

@@ -180,7 +180,7 @@ class ConnectWorker:
             raise ServerStartError(f"Kafka Connect ended at start:\n{self._runner.log_tail()}")
         try:
             self._request("GET", "/health")
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             return False
         return True
 

@@ -32,8 +32,8 @@ class ServerJars:
         self.version = os.environ.get(f"BRIDGE_TEST_{name.upper()}_VERSION", found[1])
 
     def tools_missing(self) -> list[str]:
-        """Names of the Debian packages without which the server cannot be started."""
-        missing = [] if shutil.which("java") else ["default-jre-headless"]
+        """The programs without which the server cannot be started."""
+        missing = [] if shutil.which("java") else ["JDK 25"]
         if not (self._cache() / "libs").exists() and not shutil.which("mvn"):
             missing.append("maven")
         return missing

@@ -5,7 +5,7 @@ import uuid
 from collections.abc import Mapping
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Protocol, Self, TypeAlias
+from typing import Any, Protocol, Self
 from urllib.parse import unquote, urlsplit, urlunsplit
 
 import pymysql
@@ -43,7 +43,7 @@ _FOLLOW_MYSQL = (
 USES_MYSQLCLIENT = os.environ.get("BRIDGE_TEST_MYSQLCLIENT") == "1"
 """Whether the URLs of local servers name mysqlclient."""
 
-MysqlConnection: TypeAlias = "pymysql.Connection[Any]"
+type MysqlConnection = "pymysql.Connection[Any]"
 
 
 def local_url(port: int) -> str:

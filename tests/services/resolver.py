@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from tests.services.containers import (
@@ -55,15 +55,13 @@ CASSANDRA_JARS = ServerJars("cassandra")
 KAFKA_VARIABLE = "BRIDGE_TEST_KAFKA"
 CONTAINERS_VARIABLE = "BRIDGE_TEST_CONTAINERS"
 
-Factory = TypeVar("Factory")
-
 
 class ServiceMissingError(Exception):
     """A test asked for a server that this machine cannot provide."""
 
 
 @dataclass(frozen=True)
-class Choice(Generic[Factory]):
+class Choice[Factory]:
     """Where a service comes from, and how to start it."""
 
     description: str
@@ -158,7 +156,7 @@ def _own_mariadb() -> Choice[MysqlFactory]:
     return Choice(f"installed, {binary}", partial(local_mariadb, binary))
 
 
-def resolve_cassandra(disposable: bool = False) -> "Choice[CassandraFactory]":
+def resolve_cassandra(disposable: bool = False) -> Choice[CassandraFactory]:
     """Where Cassandra comes from; a disposable node is never a given one.
 
     Raises:

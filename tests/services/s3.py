@@ -101,6 +101,6 @@ def _stores(runner: ProcessRunner, client: Any) -> bool:
         if not client.list_buckets().get("Buckets"):
             client.create_bucket(Bucket="ready")
         client.put_object(Bucket="ready", Key="ready", Body=b"ready")
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return False
     return True

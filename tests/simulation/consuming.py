@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from typing import TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.envelope.inbound import InboundRecord
@@ -19,7 +18,6 @@ from tests.simulation.network import BrokerLink
 
 __all__ = ["SimConsumer", "SimLogs", "SimTopics"]
 
-T = TypeVar("T")
 
 _SESSION_MS = 6_000.0
 _HEARTBEAT_S = 0.5
@@ -198,7 +196,7 @@ class SimConsumer:
         self._given = ()
         self._positions.clear()
 
-    async def _request(self, request: Callable[[], T]) -> T:
+    async def _request[T](self, request: Callable[[], T]) -> T:
         return await asyncio.to_thread(self._link.ask, request)
 
 

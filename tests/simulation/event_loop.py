@@ -49,7 +49,7 @@ class SimLoop(asyncio.BaseEventLoop):
         executor: None,  # noqa: ARG002 - every call has a fiber of its own
         func: Callable[..., Any],
         *args: Any,
-    ) -> "asyncio.Future[Any]":
+    ) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = self.create_future()
 
         def run() -> None:

@@ -1,7 +1,6 @@
 """Membership of one simulated relay; see `bridge.kafka.consume.membership.GroupMembership`."""
 
 from collections.abc import Callable, Collection
-from typing import TypeVar
 
 from bridge.errors import UnavailableError
 from bridge.relay.shard.runtime import Inbox, Runtime
@@ -10,7 +9,6 @@ from tests.simulation.coordinator import Coordinator, UnknownMemberError
 
 __all__ = ["SESSION_MS", "SimMembership"]
 
-T = TypeVar("T")
 Revoked = Callable[[Collection[int]], None]
 
 SESSION_MS = 6_000.0
@@ -142,7 +140,7 @@ class SimMembership:
         self._untold += 1
         self._news.put((given,))
 
-    def _request(self, request: Callable[[], T]) -> T:
+    def _request[T](self, request: Callable[[], T]) -> T:
         answer: list[T] = []
         self._call(lambda: answer.append(request()))
         return answer[0]

@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.paging import PageLimits
@@ -41,7 +40,6 @@ from tests.simulation.writers import STORE_BEGAN_MS
 
 __all__ = ["BrokerLink", "GapsLink", "JournalLink", "NetworkModel", "StoreLink"]
 
-T = TypeVar("T")
 
 _CHANCE = {
     "unavailable": 0.008,
@@ -78,7 +76,7 @@ class NetworkModel:
         """From now on hit only the calls to the read model, and the handlers."""
         self._spared = frozenset(_CHANCE) - PROJECTION_FAULTS
 
-    def reach(self, process: Process, request: Callable[[], T]) -> T:
+    def reach[T](self, process: Process, request: Callable[[], T]) -> T:
         """Send a request to a broker; raise BrokerError for a network fault."""
         self.travel()
         if process.cut_off_until_ms > self.scheduler.now_ms or self.hits("unavailable"):
@@ -102,7 +100,7 @@ class NetworkModel:
         self._counts[f"{fault}_{way}"] += 1
         return way
 
-    def draw(self, concern: str, values: Sequence[T]) -> T:
+    def draw[T](self, concern: str, values: Sequence[T]) -> T:
         """Return one of the values, from the random stream of a concern."""
         return self._streams.of(concern).choice(values)
 
@@ -130,7 +128,7 @@ class BrokerLink(MemoryBroker):
         self._network = network
         self._process = process
 
-    def ask(self, request: Callable[[], T]) -> T:
+    def ask[T](self, request: Callable[[], T]) -> T:
         """Send any other request; raise BrokerError for a network fault."""
         return self._network.reach(self._process, request)
 
@@ -247,7 +245,7 @@ class JournalLink:
     def close(self) -> None:
         self._journal.close()
 
-    def _call(self, effect: Callable[[], T]) -> T:
+    def _call[T](self, effect: Callable[[], T]) -> T:
         self._network.travel()
         if self._network.hits("unavailable"):
             raise UnavailableError("the connection to the journal broke", "it is reopened")

@@ -106,7 +106,7 @@ class Plan:
     handler: str = "event"
 
     @classmethod
-    def of_seed(cls, seed: int) -> "Plan":
+    def of_seed(cls, seed: int) -> Plan:
         """The plan that a bare seed stands for."""
         rng = Random(f"{seed}:plan")
         usual = [name for name in FAULTS if name not in (*_APART, "snapshots")]
@@ -138,23 +138,23 @@ class Plan:
             handler=Random(f"{seed}:handler").choice(("event", "batch")),
         )
 
-    def with_plain_projection(self) -> "Plan":
+    def with_plain_projection(self) -> Plan:
         """Return the plan with a per-event handler that never fails, and without resets."""
         return replace(self, faults=self.faults - PROJECTION_FAULTS - _NUMBERINGS, handler="event")
 
-    def on_one_primary(self) -> "Plan":
+    def on_one_primary(self) -> Plan:
         """Return the plan without switch-overs."""
         return replace(self, faults=self.faults - SWITCH_OVERS)
 
-    def without_other_producers(self) -> "Plan":
+    def without_other_producers(self) -> Plan:
         """Return the plan in which only the relays write to the tag topics."""
         return replace(self, faults=self.faults - {"other_producers"})
 
-    def without_compaction(self) -> "Plan":
+    def without_compaction(self) -> Plan:
         """Return the plan in which the tag topics keep all their records."""
         return replace(self, faults=self.faults - {"compaction"})
 
-    def without_snapshots(self) -> "Plan":
+    def without_snapshots(self) -> Plan:
         """Return the plan in which the writers delete no events."""
         return replace(self, faults=self.faults - {"snapshots"})
 
@@ -181,7 +181,7 @@ class Plan:
         return tuple(f"shop.{tag}" for tag in tags if "compaction" in self.faults)
 
     @classmethod
-    def of_environment(cls, seed: int) -> "Plan":
+    def of_environment(cls, seed: int) -> Plan:
         """Return the seed's plan, overridden by ``STEPS``, ``FAULTS``, ``RELAYS`` and so on."""
         plan, env = cls.of_seed(seed), os.environ
         faults = env.get("FAULTS")

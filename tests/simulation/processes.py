@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Sequence
 from random import Random
-from typing import Generic, TypeVar
 
 from bridge.errors import BridgeError, FencedError
 from tests.simulation.scheduler import Fiber, Process
@@ -42,10 +41,7 @@ class SimProcess(Process):
         raise NotImplementedError
 
 
-L = TypeVar("L", bound=SimProcess)
-
-
-class ProcessSlots(Generic[L]):
+class ProcessSlots[L: SimProcess]:
     """Keeps `number` processes of a kind alive.
 
     Args:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.core.projection.offsets import (
     AppliedEvents,
@@ -31,7 +31,6 @@ from tests.simulation.scheduler import Process, ProcessGoneError
 
 __all__ = ["PROJECTION", "StoreLink"]
 
-T = TypeVar("T")
 
 PROJECTION = "totals"
 
@@ -80,7 +79,7 @@ class StoreLink:
         return isinstance(error, UnavailableError)
 
     @property
-    def control(self) -> "StoreLink":
+    def control(self) -> StoreLink:
         return self
 
     def is_transient(self, error: BaseException) -> bool:
@@ -158,7 +157,7 @@ class StoreLink:
         if self._network.hits("unavailable", at_read_model=True):
             raise UnavailableError("the connection to the read model broke", "it is reopened")
 
-    async def _back(self, answer: T) -> T:
+    async def _back[T](self, answer: T) -> T:
         await asyncio.sleep(self._network.delay_ms(at_read_model=True) / 1000)
         if self._network.hits("lost_answer", at_read_model=True):
             raise UnavailableError("the connection to the read model broke", "it is reopened")

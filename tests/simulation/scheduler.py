@@ -164,10 +164,10 @@ class SimRuntime:
     def pause(self, ms: float) -> None:
         self._scheduler.sleep(ms)
 
-    def inbox(self) -> "_SimInbox":
+    def inbox(self) -> _SimInbox:
         return _SimInbox(self._scheduler)
 
-    def spawn(self, name: str, run: Callable[[], None]) -> "_SimTask":  # noqa: ARG002
+    def spawn(self, name: str, run: Callable[[], None]) -> _SimTask:  # noqa: ARG002
         return _SimTask(self._scheduler, self._scheduler.spawn(self._process, run))
 
 

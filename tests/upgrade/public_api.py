@@ -22,7 +22,7 @@ def _parameters(function):
         return []
     try:
         return [name for name in inspect.signature(function).parameters if name != "self"]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
 
 

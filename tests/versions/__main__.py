@@ -61,8 +61,8 @@ class _Versions:
 
 
 _SETS = {
-    "oldest": _Versions("3.11", "13", "8.0.22", "3.6.2", lowest_libraries=True),
-    "newest": _Versions("3.14", "18", "9.6", KAFKA_VERSION, lowest_libraries=False, mariadb="11.8"),
+    "oldest": _Versions("3.14", "13", "8.0.22", "3.6.2", lowest_libraries=True),
+    "newest": _Versions("3.15", "18", "9.6", KAFKA_VERSION, lowest_libraries=False, mariadb="11.8"),
 }
 
 

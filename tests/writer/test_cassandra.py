@@ -76,7 +76,7 @@ def test_one_concurrent_writer_wins_each_number(session: Session) -> None:
         while stored < 3:
             try:
                 append(session, "raced", [_event(), _event()], expected_sequence_nr=None)
-            except (SequenceConflictError, UnavailableError):
+            except SequenceConflictError, UnavailableError:
                 continue
             stored += 1
         return stored

@@ -3,7 +3,6 @@
 import asyncio
 import dataclasses
 import json
-import sys
 from collections import deque
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -34,7 +33,6 @@ from pydantic import (
 )
 from pydantic.alias_generators import to_camel, to_pascal
 
-from bridge.errors import ConfigError
 from bridge.projections import Dispatcher
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.testing import make_events
@@ -153,7 +151,7 @@ class Dog(BaseModel):
 
 
 class Tree(BaseModel):
-    children: list["Tree"] = Field([], serialization_alias="Children")
+    children: list[Tree] = Field([], serialization_alias="Children")
 
 
 class Swapped(BaseModel):
@@ -354,7 +352,7 @@ class Ordered(Line):
 
 
 class Folder(TypedDict):
-    folders: "list[Folder]"
+    folders: list[Folder]
 
 
 def test_a_typed_dict_is_validated():
@@ -364,10 +362,5 @@ def test_a_typed_dict_is_validated():
         handled(Ordered, {"gift": {"count": 0}})
 
 
-def test_a_recursive_typed_dict_works_or_names_the_fix():
-    try:
-        outcome = handled(Folder, {"folders": []})
-    except ConfigError as error:
-        outcome = error.hint
-    on_3_11 = "import TypedDict from typing_extensions"
-    assert outcome == (on_3_11 if sys.version_info < (3, 12) else {"folders": []})
+def test_a_recursive_typed_dict_is_validated():
+    assert handled(Folder, {"folders": []}) == {"folders": []}

@@ -234,7 +234,7 @@ class DatabaseSurvey:
         query = select(*selected).select_from(source).where(*conditions)
         found = conn.execute(query.order_by(*order).limit(limit))
         kinds = [column_facts.kind for column_facts in facts.columns.values()]
-        texts = (map(_printed, kinds, row) for row in found)
+        texts = (map(_printed, kinds, row, strict=True) for row in found)
         return tuple(dict(zip(facts.columns, row, strict=True)) for row in texts)
 
     def statuses(self, schema: str, table: str, name: str) -> list[str]:

@@ -115,7 +115,7 @@ _MAX_MEMBERS: Final = 200
 def _parsed(value: object) -> object:
     try:
         return json.loads(value) if isinstance(value, str | bytes) else value
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

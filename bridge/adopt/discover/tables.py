@@ -104,7 +104,7 @@ def value_at(row: SampledRow, name: str | None) -> object:
     value = row.get(column)
     try:
         return member_at(str(value), members) if members else value
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

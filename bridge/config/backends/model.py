@@ -73,8 +73,8 @@ class Backend:
     has_fixed_metadata_table: bool = False
     extra: str = ""
     drivers: Callable[[JournalKeys], Sequence[str]] = lambda _: ()
-    url_rule: Callable[[str, "Backend"], str | None] = lambda *_: None
-    rules: Callable[[JournalKeys, "Backend"], Iterable[Violation]] = lambda *_: ()
+    url_rule: Callable[[str, Backend], str | None] = lambda *_: None
+    rules: Callable[[JournalKeys, Backend], Iterable[Violation]] = lambda *_: ()
     namespace: str | None = None
     factories: Callable[[Any], Any] | None = None
 

@@ -169,7 +169,7 @@ def has_dialect(url: str) -> bool:
 
     try:
         make_url(url.removeprefix(GENERIC_PREFIX)).get_dialect()
-    except (SQLAlchemyError, ImportError, ValueError):
+    except SQLAlchemyError, ImportError, ValueError:
         return False
     return True
 

@@ -14,7 +14,7 @@ class Answer(Enum):
     UNKNOWN = auto()
 
     @classmethod
-    def of(cls, is_true: bool) -> "Answer":
+    def of(cls, is_true: bool) -> Answer:
         """Return the answer to a question that is settled."""
         return cls.YES if is_true else cls.NO
 

@@ -150,7 +150,7 @@ class Cursor:
     topics: tuple[TopicIdentity, ...]
     rows: int
     committed_at_ms: int
-    resharding: "Resharding | None" = None
+    resharding: Resharding | None = None
     routing: Routing | None = None
     last_events: LastEvents | None = None
 
@@ -171,7 +171,7 @@ class Cursor:
             (topic for topic in self.topics if (topic.name, topic.topic_id) == wanted), None
         )
 
-    def moved(self, position: Position, rows: int, at_ms: int) -> "Cursor":
+    def moved(self, position: Position, rows: int, at_ms: int) -> Cursor:
         """Return the cursor at `position`, with `rows` added to its row count."""
         return replace(self, position=position, rows=self.rows + rows, committed_at_ms=at_ms)
 

@@ -71,7 +71,7 @@ class DiscoveryStats:
     deleted: int = 0
 
     @classmethod
-    def of(cls, finds: Sequence[DiscoverySample]) -> "DiscoveryStats":
+    def of(cls, finds: Sequence[DiscoverySample]) -> DiscoveryStats:
         """Aggregate one or more samples."""
         by, lateness_ms, ahead_ms, given_up, marked_late = zip(*finds, strict=True)
         return cls(
@@ -83,7 +83,7 @@ class DiscoveryStats:
             ahead_ms=max(ahead_ms),
         )
 
-    def __add__(self, other: "DiscoveryStats") -> "DiscoveryStats":
+    def __add__(self, other: DiscoveryStats) -> DiscoveryStats:
         return DiscoveryStats(
             self.found + other.found,
             self.lateness + other.lateness,

@@ -19,7 +19,7 @@ class Gtid(NamedTuple):
     number: int
 
     @classmethod
-    def parse(cls, text: str) -> "Gtid":
+    def parse(cls, text: str) -> Gtid:
         """Parse ``0-1-17``."""
         domain, server, number = map(int, text.split("-"))
         return cls(domain, server, number)
@@ -51,7 +51,7 @@ class GtidState:
     executed: tuple[tuple[str, IdRanges], ...] = ()
 
     @classmethod
-    def parse(cls, text: str) -> "GtidState":
+    def parse(cls, text: str) -> GtidState:
         """Parse ``0-1-17,1-1-4`` or ``uuid:1-17:19,uuid:1-4``, as the servers print them.
 
         Raises:
@@ -70,7 +70,7 @@ class GtidState:
         """The number of transactions, assuming that every domain starts at 1."""
         return sum(gtid.number for gtid in self.last) + sum(ids.size for _, ids in self.executed)
 
-    def having(self, gtid: Gtid | SourceGtid) -> "GtidState":
+    def having(self, gtid: Gtid | SourceGtid) -> GtidState:
         """Return the set with `gtid` added."""
         if isinstance(gtid, SourceGtid):
             executed = dict(self.executed)
@@ -81,7 +81,7 @@ class GtidState:
         others = [known for known in self.last if known.domain != gtid.domain]
         return GtidState(tuple(sorted([*others, gtid])))
 
-    def covers(self, other: "GtidState") -> bool:
+    def covers(self, other: GtidState) -> bool:
         """Return whether `other` is a subset of this set."""
         if len(self.last) == 1 == len(other.last) and not other.executed:  # as in `having`
             mine, theirs = self.last[0], other.last[0]
@@ -92,7 +92,7 @@ class GtidState:
             return False
         return all(gtid.number <= numbers.get(gtid.domain, 0) for gtid in other.last)
 
-    def earlier(self, transactions: int, floor: "GtidState") -> "GtidState":
+    def earlier(self, transactions: int, floor: GtidState) -> GtidState:
         """Return the set rewound by `transactions` in each domain or source, at most to `floor`."""
         last = {gtid.domain: gtid for gtid in floor.last}
         for gtid in self.last:

@@ -28,12 +28,12 @@ class IdRanges:
             before = last
 
     @classmethod
-    def between(cls, first: int, last: int) -> "IdRanges":
+    def between(cls, first: int, last: int) -> IdRanges:
         """Return all ids from `first` to `last`; empty if `first` is greater."""
         return cls(((first, last),)) if first <= last else NO_IDS
 
     @classmethod
-    def of(cls, ids: Sequence[int]) -> "IdRanges":
+    def of(cls, ids: Sequence[int]) -> IdRanges:
         """Return the set of `ids`, which must be sorted."""
         if not ids:
             return NO_IDS
@@ -52,25 +52,25 @@ class IdRanges:
         """The number of ids."""
         return sum([last - first + 1 for first, last in self.ranges])
 
-    def __or__(self, other: "IdRanges") -> "IdRanges":
+    def __or__(self, other: IdRanges) -> IdRanges:
         if not self.ranges or not other.ranges:
             return self if self.ranges else other
         return IdRanges(merged([*self.ranges, *other.ranges]))
 
-    def __sub__(self, other: "IdRanges") -> "IdRanges":
+    def __sub__(self, other: IdRanges) -> IdRanges:
         if not self.ranges or not other.ranges:
             return self
         return IdRanges(tuple(_difference(self.ranges, other.ranges)))
 
-    def __and__(self, other: "IdRanges") -> "IdRanges":
+    def __and__(self, other: IdRanges) -> IdRanges:
         return self - (self - other)
 
-    def up_to(self, id_: int) -> "IdRanges":
+    def up_to(self, id_: int) -> IdRanges:
         """Return the ids not greater than `id_`."""
         kept = [(first, min(last, id_)) for first, last in self.ranges if first <= id_]
         return IdRanges(tuple(kept))
 
-    def above(self, id_: int) -> "IdRanges":
+    def above(self, id_: int) -> IdRanges:
         """Return the ids greater than `id_`."""
         kept = [(max(first, id_ + 1), last) for first, last in self.ranges if last > id_]
         return IdRanges(tuple(kept))

@@ -30,11 +30,11 @@ class LatenessHistogram:
     buckets: tuple[tuple[int, int], ...] = ()
 
     @classmethod
-    def of(cls, samples_ms: Iterable[int]) -> "LatenessHistogram":
+    def of(cls, samples_ms: Iterable[int]) -> LatenessHistogram:
         """Build the histogram of these samples."""
         return cls(tuple(sorted(Counter(map(bucket_ms, samples_ms)).items())))
 
-    def __add__(self, other: "LatenessHistogram") -> "LatenessHistogram":
+    def __add__(self, other: LatenessHistogram) -> LatenessHistogram:
         counts = Counter(dict(self.buckets)) + Counter(dict(other.buckets))
         if counts.total() > _MAX_SAMPLES:
             counts = +Counter({bound: count // 2 for bound, count in counts.items()})

@@ -8,7 +8,6 @@ read again after a crash gets the same one (decision 119).
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from operator import add
-from typing import TypeVar
 
 from bridge.core.model.positions import (
     BackfillPosition,
@@ -21,10 +20,8 @@ from bridge.core.model.rows import JournalRow, Page, UnreadableRow, new_row
 
 __all__ = ["counted", "last_number", "numbered_places", "with_numbers"]
 
-_P = TypeVar("_P", bound=Page)
 
-
-def counted(page: _P) -> _P:
+def counted[P: Page](page: P) -> P:
     """Return a page of numbered events with the last number in its end."""
     if not isinstance(page.end, WalPosition | BinlogPosition):
         raise TypeError(f"{page.end} is no position in a log")
@@ -44,7 +41,7 @@ def last_number(position: Position | None) -> int:
 
 def numbered_places(places: Iterable[SortKey], numbers: Iterable[int]) -> Iterator[SortKey]:
     """Append each event's number to its sort key."""
-    return map(add, places, zip(numbers))
+    return map(add, places, zip(numbers), strict=False)
 
 
 def with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:

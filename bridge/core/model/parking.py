@@ -97,22 +97,22 @@ class ParkedEntity:
         """Return whether this event is waiting."""
         return in_runs(self.waiting, sequence_nr)
 
-    def with_number(self, sequence_nr: int) -> "ParkedEntity":
+    def with_number(self, sequence_nr: int) -> ParkedEntity:
         """Return the entity with one more waiting event."""
         if self.holds(sequence_nr):
             return self
         return replace(self, waiting=with_number(self.waiting, sequence_nr))
 
-    def without_first(self) -> "ParkedEntity | None":
+    def without_first(self) -> ParkedEntity | None:
         """Return the entity without its first waiting event; None if that was the only one."""
         runs = without_first(self.waiting)
         return replace(self, waiting=runs) if runs else None
 
-    def with_chunks(self, chunks: RunChunks | None) -> "ParkedEntity":
+    def with_chunks(self, chunks: RunChunks | None) -> ParkedEntity:
         """Return the entity with other chunks after its `head`."""
         return replace(self, waiting=ChunkedRuns(self.head, chunks) if chunks else self.head)
 
-    def because(self, reason: str, code: str | None = None) -> "ParkedEntity":
+    def because(self, reason: str, code: str | None = None) -> ParkedEntity:
         """Return the entity with another reason."""
         return replace(self, reason=reason, reason_code=code)
 

@@ -26,7 +26,7 @@ class PgSnapshot:
             raise ValueError(f"not a snapshot: open ids outside [{self.xmin}, {self.xmax})")
 
     @classmethod
-    def parse(cls, text: str) -> "PgSnapshot":
+    def parse(cls, text: str) -> PgSnapshot:
         """Parse the text form; raise ValueError if it is invalid."""
         parts = text.split(":")
         if len(parts) != 3:
@@ -41,11 +41,11 @@ class PgSnapshot:
         """Return whether transaction `txid` had ended when the snapshot was taken."""
         return txid < self.xmax and txid not in self.xip
 
-    def follows(self, older: "PgSnapshot") -> bool:
+    def follows(self, older: PgSnapshot) -> bool:
         """Return whether everything visible in `older` is visible in this snapshot."""
         return self.xmin >= older.xmin and self.xmax >= older.xmax and self._opens_nothing(older)
 
-    def _opens_nothing(self, older: "PgSnapshot") -> bool:
+    def _opens_nothing(self, older: PgSnapshot) -> bool:
         return all(not older.sees(xid) for xid in self.xip)
 
 

@@ -52,7 +52,7 @@ class BackfillPosition:
     by_entity: bool
     after: SortKey | None = None
 
-    def after_row(self, place: SortKey) -> "BackfillPosition":
+    def after_row(self, place: SortKey) -> BackfillPosition:
         """Return the position after the row with this sort key."""
         return replace(self, after=place)
 
@@ -82,7 +82,7 @@ class WindowPosition:
         if self.new is not None and not self.new.follows(self.old):
             raise ValueError(f"snapshot {self.new} does not follow {self.old}")
 
-    def after_row(self, place: SortKey) -> "WindowPosition":
+    def after_row(self, place: SortKey) -> WindowPosition:
         """Return the position after the row with this sort key in the current window."""
         return replace(self, after=place)
 
@@ -99,7 +99,7 @@ class SequencePosition:
 
     after: int
 
-    def after_row(self, place: SortKey) -> "SequencePosition":
+    def after_row(self, place: SortKey) -> SequencePosition:
         """Return the position after the row whose sort key is ``(id,)``."""
         return SequencePosition(int(place[0]))
 
@@ -122,9 +122,9 @@ class GapsPosition:
     highest: int
     missing: IdRanges = NO_IDS
     retired: IdRanges = NO_IDS
-    page_end: "GapsPosition | None" = None
+    page_end: GapsPosition | None = None
 
-    def after_row(self, place: SortKey) -> "GapsPosition":
+    def after_row(self, place: SortKey) -> GapsPosition:
         """Return the position after the row whose sort key starts with its id."""
         id_, end = int(place[0]), self.page_end
         if end is None:
@@ -135,7 +135,7 @@ class GapsPosition:
             end.retired.up_to(id_) | self.retired.above(id_),
         )
 
-    def after_ids(self, ids: Sequence[int]) -> "GapsPosition":
+    def after_ids(self, ids: Sequence[int]) -> GapsPosition:
         """Return the position after the sorted `ids`, which were all visible ids up to the last."""
         if not ids:
             return self
@@ -143,7 +143,7 @@ class GapsPosition:
         below = self.missing | IdRanges.between(self.highest + 1, highest)
         return GapsPosition(highest, below - taken, self.retired - taken)
 
-    def without(self, gone: IdRanges) -> "GapsPosition":
+    def without(self, gone: IdRanges) -> GapsPosition:
         """Return the position with the ids in `gone` moved from missing to expired."""
         if not gone:
             return self
@@ -154,14 +154,14 @@ class GapsPosition:
         """Return whether the row with this id has been read, if it exists."""
         return id_ <= self.highest and id_ not in self.missing and id_ not in self.retired
 
-    def joined(self, other: "GapsPosition") -> "GapsPosition":
+    def joined(self, other: GapsPosition) -> GapsPosition:
         """Return the position after the rows that either of two readers has read (union)."""
         highest = max(self.highest, other.highest)
         left, right = self.left_out(highest), other.left_out(highest)
         retired = (self.retired | other.retired) & left & right
         return GapsPosition(highest, (left & right) - retired, retired)
 
-    def shared(self, other: "GapsPosition") -> "GapsPosition":
+    def shared(self, other: GapsPosition) -> GapsPosition:
         """Return the position after the rows that both of two readers have read (intersection)."""
         highest = min(self.highest, other.highest)
         retired = (self.retired & other.retired).up_to(highest)
@@ -193,7 +193,7 @@ class WalPosition:
     rows: int = 0
     last_number: int = field(default=0, compare=False)
 
-    def after_row(self, place: SortKey) -> "WalPosition":
+    def after_row(self, place: SortKey) -> WalPosition:
         """Return the position after the row whose sort key is (commit LSN, row number)."""
         return WalPosition(*map(int, place))
 
@@ -220,7 +220,7 @@ class BinlogPosition:
     rows: int = 0
     last_number: int = field(default=0, compare=False)
 
-    def after_row(self, place: SortKey) -> "BinlogPosition":
+    def after_row(self, place: SortKey) -> BinlogPosition:
         """Return the position after the row whose sort key is (preceding GTIDs, row number)."""
         return BinlogPosition(GtidState.parse(str(place[0])), *map(int, place[1:]))
 
@@ -263,11 +263,11 @@ class WatermarkPosition:
         """The name of the ordering that applies from this position on."""
         return "change_stream" if self.feed else "watermark"
 
-    def after_row(self, place: SortKey) -> "WatermarkPosition":
+    def after_row(self, place: SortKey) -> WatermarkPosition:
         """Return the position with the page's samples counted up to the row with this sort key."""
         return self.counting(DiscoveryStats.of(self.finds[: int(place[0])])) if self.finds else self
 
-    def counting(self, more: DiscoveryStats) -> "WatermarkPosition":
+    def counting(self, more: DiscoveryStats) -> WatermarkPosition:
         """Return the position with `more` added to its statistics."""
         return replace(self, tally=self.tally + more, finds=())
 

@@ -33,7 +33,7 @@ class PublishedHead(NamedTuple):
         """Return whether the event with this sequence number is published."""
         return number <= self.last and number not in self.holes
 
-    def taking(self, number: int) -> "PublishedHead":
+    def taking(self, number: int) -> PublishedHead:
         """Return the head after publishing the next event, or an event in a hole.
 
         Raises:
@@ -45,11 +45,11 @@ class PublishedHead(NamedTuple):
             return PublishedHead(self.last, self.holes - IdRanges.between(number, number))
         raise ValueError(f"event {number} does not directly follow {self}")
 
-    def passing(self, number: int) -> "PublishedHead":
+    def passing(self, number: int) -> PublishedHead:
         """Return the head after all sequence numbers up to `number` have expired."""
         return PublishedHead(number, self.holes | IdRanges.between(self.last + 1, number))
 
-    def deleted_to(self, number: int) -> "PublishedHead":
+    def deleted_to(self, number: int) -> PublishedHead:
         """Return the head after all events up to `number` were deleted, so that none can appear."""
         return PublishedHead(max(self.last, number), self.holes.above(number))
 
@@ -63,7 +63,7 @@ class PublishedHead(NamedTuple):
         return (count, self.last, *self.bounds)
 
     @classmethod
-    def at(cls, sort_key: SortKey) -> "PublishedHead":
+    def at(cls, sort_key: SortKey) -> PublishedHead:
         """Decode the head from the result of `sort_key`."""
         _, last, *bounds = map(int, sort_key)
         return cls(last, IdRanges(tuple(zip(bounds[::2], bounds[1::2], strict=True))))

@@ -107,14 +107,14 @@ class UnreadableRow(CopiedRow):
     @classmethod
     def of(
         cls, row: JournalRow, reason: str, *, payload_bytes: int = 0, tags_known: bool = True
-    ) -> "UnreadableRow":
+    ) -> UnreadableRow:
         """Return `row` marked as unreadable."""
         marked = cls(*row)
         marked.reason, marked.tags_known = reason, tags_known
         marked.payload_bytes = payload_bytes or len(row.payload or b"")
         return marked
 
-    def with_values(self, row: JournalRow) -> "UnreadableRow":
+    def with_values(self, row: JournalRow) -> UnreadableRow:
         """Return another row that is unreadable in the same way."""
         marked = UnreadableRow(*row)
         vars(marked).update(vars(self))

@@ -51,7 +51,7 @@ class RunChunk:
     packed: bytes
 
     @classmethod
-    def of(cls, runs: Runs) -> "RunChunk":
+    def of(cls, runs: Runs) -> RunChunk:
         """Pack at least one range."""
         return cls(runs[0][0], runs[-1][1], b"".join([_RUN.pack(*run) for run in runs]))
 
@@ -69,7 +69,7 @@ class RunChunks:
     last: RunChunk
 
     @classmethod
-    def of(cls, chunks: Iterable[RunChunk]) -> "RunChunks | None":
+    def of(cls, chunks: Iterable[RunChunk]) -> RunChunks | None:
         """Sort the chunks; None if there are none."""
         found = sorted(chunks, key=_FIRST)
         return cls(tuple(found[:-1]), found[-1]) if found else None
@@ -84,7 +84,7 @@ class RunChunks:
         after = bisect_right(self.earlier, number, key=_FIRST)
         return self.earlier[after - 1] if after else None
 
-    def put(self, chunk: RunChunk) -> "RunChunks":
+    def put(self, chunk: RunChunk) -> RunChunks:
         """Add a chunk, or replace the one with the same first number."""
         if chunk.first == self.last.first:
             return RunChunks(self.earlier, chunk)
@@ -93,7 +93,7 @@ class RunChunks:
         others = (run for run in self.earlier if run.first != chunk.first)
         return RunChunks(tuple(sorted([*others, chunk], key=_FIRST)), self.last)
 
-    def without(self, first: int) -> "RunChunks | None":
+    def without(self, first: int) -> RunChunks | None:
         """Remove the chunk that starts with a number; None if no other is left."""
         return RunChunks.of(run for run in self if run.first != first)
 

@@ -16,13 +16,13 @@ from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import islice, pairwise
-from typing import Final, TypeAlias
+from typing import Final
 
 from bridge.core.relay.missing_markers import TransactionId
 
 __all__ = ["LOOK_AHEAD_BYTES", "Lane", "WaitingRecord"]
 
-_Partition: TypeAlias = tuple[str, int]
+type _Partition = tuple[str, int]
 
 LOOK_AHEAD_BYTES = 16 * 1024 * 1024
 """So much of one partition is held in memory, and more only to see the end of a transaction."""
@@ -54,7 +54,7 @@ class WaitingRecord:
     follows: TransactionId = _NO_TRANSACTION
     precedes: TransactionId | None = None
 
-    def comes_before(self, other: "WaitingRecord") -> bool:
+    def comes_before(self, other: WaitingRecord) -> bool:
         """Compare two records of one entity."""
         if self.precedes is not None and self.precedes <= other.follows:
             return True

@@ -1,7 +1,7 @@
 """Turns pages into transactions: drops duplicates, handles out-of-order and unsendable rows."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position, WatermarkPosition
@@ -15,7 +15,6 @@ from bridge.errors import BridgeError, OperatorError
 
 __all__ = ["Accumulator", "ParkingCounts"]
 
-R = TypeVar("R")
 
 _NOTHING_LOST: Mapping[str, int] = {}
 
@@ -27,7 +26,7 @@ class ParkingCounts(NamedTuple):
     released: int = 0
 
 
-class Accumulator(Generic[R]):
+class Accumulator[R]:
     """The queue of rows that are read but not committed.
 
     Attributes:

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bridge.core.model.parking import ParkingChange
 from bridge.core.model.positions import Position, SortKey
@@ -28,7 +28,6 @@ __all__ = [
     "single_rows",
 ]
 
-R = TypeVar("R")
 
 Targets = tuple[tuple[str, int], ...]
 """(topic, partition) of each of a row's records."""
@@ -47,7 +46,7 @@ _CHUNK_STEPS = 125
 """Steps in a chunk of the queue; few, because a chunk that crosses a limit is counted again."""
 
 
-class EncodedRow(NamedTuple, Generic[R]):
+class EncodedRow[R](NamedTuple):
     """A row and its Kafka records.
 
     Attributes:
@@ -71,7 +70,7 @@ class EncodedRow(NamedTuple, Generic[R]):
 
 
 @dataclass(frozen=True, slots=True)
-class EncodedBlock(Generic[R]):
+class EncodedBlock[R]:
     """Consecutive rows that can all be sent; never empty.
 
     Most rows travel in blocks, because objects for each row would cost more than sending it.
@@ -101,7 +100,7 @@ class EncodedBlock(Generic[R]):
         """Bytes of all records."""
         return sum(self.sizes)
 
-    def __getitem__(self, part: slice) -> "EncodedBlock[R]":
+    def __getitem__(self, part: slice) -> EncodedBlock[R]:
         return EncodedBlock(
             self.rows[part], self.records[part], self.sizes[part], self.targets[part]
         )
@@ -113,10 +112,10 @@ class EncodedBlock(Generic[R]):
             yield EncodedRow(*key, row.place, records, size, targets, None, row)
 
 
-Encoded = EncodedRow[R] | EncodedBlock[R]
+type Encoded[R] = EncodedRow[R] | EncodedBlock[R]
 
 
-def single_rows(encoded: Iterable[Encoded[R]]) -> list[EncodedRow[R]]:
+def single_rows[R](encoded: Iterable[Encoded[R]]) -> list[EncodedRow[R]]:
     """Replace each block by its rows."""
     return [
         row for part in encoded for row in (part if isinstance(part, EncodedBlock) else (part,))
@@ -131,13 +130,13 @@ class BatchLimits:
     max_bytes: int
     max_partitions: int
 
-    def halved(self) -> "BatchLimits":
+    def halved(self) -> BatchLimits:
         """Return limits for half as much data; one row always fits."""
         return replace(
             self, max_records=max(1, self.max_records // 2), max_bytes=max(1, self.max_bytes // 2)
         )
 
-    def grown(self, full: "BatchLimits") -> "BatchLimits":
+    def grown(self, full: BatchLimits) -> BatchLimits:
         """Return limits one step closer to `full`."""
         records = self.max_records + full.max_records // _GROWTH + 1
         size = self.max_bytes + full.max_bytes // _GROWTH + 1
@@ -146,7 +145,7 @@ class BatchLimits:
         )
 
 
-class BatchStep(NamedTuple, Generic[R]):
+class BatchStep[R](NamedTuple):
     """One row or one block of rows, and the position after it.
 
     Attributes:
@@ -187,13 +186,13 @@ class BatchStep(NamedTuple, Generic[R]):
 
 
 @dataclass(frozen=True, slots=True)
-class Batch(Generic[R]):
+class Batch[R]:
     """The steps of one transaction, in order."""
 
     steps: tuple[BatchStep[R], ...]
 
 
-class _Chunk(Generic[R]):
+class _Chunk[R]:
     """Consecutive steps with their totals, so that limits need not be checked row by row."""
 
     __slots__ = ("partitions", "records", "size", "steps")
@@ -213,7 +212,7 @@ class _Chunk(Generic[R]):
                 records += len(step.heads)
         self.records, self.size, self.partitions = records, size, partitions
 
-    def has_room(self, more: "_Chunk[R]", limits: BatchLimits) -> bool:
+    def has_room(self, more: _Chunk[R], limits: BatchLimits) -> bool:
         """Return whether both together are within the limits; steps without records always fit."""
         return not more.records or (
             self.records + more.records <= limits.max_records
@@ -222,13 +221,13 @@ class _Chunk(Generic[R]):
             <= limits.max_partitions
         )
 
-    def extend(self, more: "_Chunk[R]") -> None:
+    def extend(self, more: _Chunk[R]) -> None:
         self.steps += more.steps
         self.records += more.records
         self.size += more.size
         self.partitions |= more.partitions
 
-    def halves(self) -> "list[_Chunk[R]]":
+    def halves(self) -> list[_Chunk[R]]:
         """Return two chunks with the same rows; none if this is a single row."""
         steps = self.steps
         if half := len(steps) // 2:
@@ -240,7 +239,7 @@ class _Chunk(Generic[R]):
         return []
 
 
-class Batcher(Generic[R]):
+class Batcher[R]:
     """The queue of steps waiting for a transaction.
 
     Attributes:
@@ -321,6 +320,6 @@ class Batcher(Generic[R]):
         return chunks
 
 
-def rows_taken(steps: Iterable[BatchStep[R]]) -> int:
+def rows_taken[R](steps: Iterable[BatchStep[R]]) -> int:
     """Count the rows newly read from the journal; released rows were counted when parked."""
     return sum([step.row_count for step in steps if not (step.parking and step.parking.released)])

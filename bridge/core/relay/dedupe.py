@@ -92,13 +92,13 @@ class DedupeWindow:
                 return count
         return len(rows)
 
-    def _promote(self, persistence_id: str) -> "_Run | None":
+    def _promote(self, persistence_id: str) -> _Run | None:
         run = self._old.pop(persistence_id, None)
         if run is not None:
             self._remember(persistence_id, run)
         return run
 
-    def _remember(self, persistence_id: str, run: "_Run") -> None:
+    def _remember(self, persistence_id: str, run: _Run) -> None:
         if len(self._young) >= self._max_entities:
             self._old, self._young = self._young, {}
         self._young[persistence_id] = run

@@ -6,7 +6,6 @@ The names of the effects and of the verdicts appear in the log event ``failed``.
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Generic, TypeVar
 
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
@@ -45,8 +44,6 @@ __all__ = [
     "WaitUntil",
     "WitnessRenewed",
 ]
-
-R = TypeVar("R")
 
 
 class IllegalOutcomeError(Exception):
@@ -143,7 +140,7 @@ class RenewWitness:
 
 
 @dataclass(frozen=True, slots=True)
-class Publish(Generic[R]):
+class Publish[R]:
     """Commit the batch's records and the cursor after them in one transaction."""
 
     batch: Batch[R]
@@ -186,7 +183,9 @@ class Stop:
 ReaderEffect = AttachJournal | CheckTopics | ReadPage | ReadParked | RenewWitness
 """The effects that run on the reader thread."""
 
-Effect = ReaderEffect | OpenPublisher | ReadCursor | Publish[R] | ConfirmFencing | WaitUntil | Stop
+type Effect[R] = (
+    ReaderEffect | OpenPublisher | ReadCursor | Publish[R] | ConfirmFencing | WaitUntil | Stop
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,7 +254,7 @@ class TopicsPending:
 
 
 @dataclass(frozen=True, slots=True)
-class PageRead(Generic[R]):
+class PageRead[R]:
     """The encoded rows of a page; see :class:`bridge.core.model.rows.Page`.
 
     Attributes:
@@ -290,7 +289,7 @@ class PageRead(Generic[R]):
 
 
 @dataclass(frozen=True, slots=True)
-class ParkedRead(Generic[R]):
+class ParkedRead[R]:
     """The re-encoded rows of a parked entity, by sequence number.
 
     Attributes:
@@ -338,7 +337,7 @@ class Failed:
     throttled: bool = False  # a quota of the brokers has delayed the transaction
 
 
-Outcome = (
+type Outcome[R] = (
     Opened
     | CursorRead
     | Attached

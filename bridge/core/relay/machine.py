@@ -11,7 +11,6 @@ only for the producer under which it was read or committed.
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from enum import Enum, auto
-from typing import Generic, TypeVar
 
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.positions import Position, WatermarkPosition
@@ -64,7 +63,6 @@ __all__ = [
     "next_phase",
 ]
 
-R = TypeVar("R")
 
 _READER_WAIT_MS = 1_000.0  # the longest single wait for the reader; its outcome ends the wait
 _LAST_WITNESS_MS = 1_000.0  # how long a requested stop waits for the database
@@ -160,7 +158,7 @@ def next_phase(phase: Phase, event: PhaseEvent) -> Phase:
     return TRANSITIONS[phase][event]
 
 
-class RelayMachine(Generic[R]):
+class RelayMachine[R]:
     """The state machine of one shard of one journal.
 
     Args:

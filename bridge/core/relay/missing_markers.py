@@ -10,11 +10,9 @@ first failure.
 """
 
 from collections.abc import Iterable
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 __all__ = ["InvisibleRecord", "TransactionId", "committed_but_invisible"]
-
-R = TypeVar("R")
 
 
 class TransactionId(NamedTuple):
@@ -30,21 +28,21 @@ class TransactionId(NamedTuple):
     number: int
 
     @property
-    def next(self) -> "TransactionId":
+    def next(self) -> TransactionId:
         """The same producer's next transaction."""
         return self._replace(number=self.number + 1)
 
     @property
-    def successor(self) -> "TransactionId":
+    def successor(self) -> TransactionId:
         """The next producer's first transaction."""
         return TransactionId(self.producer + 1, 0)
 
-    def implies(self, other: "TransactionId") -> bool:
+    def implies(self, other: TransactionId) -> bool:
         """Return whether `other` is this transaction or an earlier one of the same producer."""
         return self.producer == other.producer and other <= self
 
 
-class InvisibleRecord(NamedTuple, Generic[R]):
+class InvisibleRecord[R](NamedTuple):
     """A record that ``read_committed`` consumers do not receive.
 
     Attributes:
@@ -55,7 +53,7 @@ class InvisibleRecord(NamedTuple, Generic[R]):
     record: R
 
 
-def committed_but_invisible(tail: Iterable[InvisibleRecord[R]], last: TransactionId) -> list[R]:
+def committed_but_invisible[R](tail: Iterable[InvisibleRecord[R]], last: TransactionId) -> list[R]:
     """Return the invisible records whose transactions were committed, in order.
 
     Only the producer of `last` counts: it recovered its predecessors' records before it wrote any.

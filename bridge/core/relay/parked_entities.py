@@ -2,7 +2,7 @@
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.id_ranges import merged
@@ -17,13 +17,12 @@ from bridge.core.relay.settings import RelaySettings
 
 __all__ = ["ParkedEntities", "ParkingEncoder", "ReleaseQueue"]
 
-R = TypeVar("R")
 
 _MAX_TYPE_LENGTH = 255
 """A longer tag parks the whole id, so that the key of the parked state stays small."""
 
 
-class ParkingEncoder(Protocol[R]):
+class ParkingEncoder[R](Protocol):
     """Builds the records for late, parked and released rows."""
 
     def mark_late(self, row: EncodedRow[R]) -> EncodedRow[R]:
@@ -42,7 +41,7 @@ class ParkingEncoder(Protocol[R]):
         """Return the topics for dead letters and parked state."""
 
 
-class ParkedEntities(Generic[R]):
+class ParkedEntities[R]:
     """Tracks parked entities twice: as committed, and as they will be once the queue is committed.
 
     A persistence id is parked either as a whole or by aggregate type, never both.

@@ -54,7 +54,7 @@ class ReadAhead:
             pid: self._heads.get(pid) or committed.get(pid, NOTHING_PUBLISHED) for pid in wanted
         }
 
-    def tidy(self) -> Generator[StoreRequest, Any, None]:
+    def tidy(self) -> Generator[StoreRequest, Any]:
         """Evict committed heads once the overlay is large."""
         if len(self._heads) < self._evict_at:
             return

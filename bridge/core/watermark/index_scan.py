@@ -87,7 +87,7 @@ class IndexScan:
         self._back_at_ms = scan_time.now_ms + self._settings.backtrack_period_ms
         return replace(found, busy=index.end is not None)
 
-    def preview(self, scan_time: ScanTime) -> Generator[StoreRequest, Any, None]:
+    def preview(self, scan_time: ScanTime) -> Generator[StoreRequest, Any]:
         """Scan beyond the watermark, only to measure lateness below the delay."""
         delay_ms = self._settings.delay_ms
         period_ms = max(self._settings.index_period_ms, delay_ms / _PREVIEWS)

@@ -142,7 +142,7 @@ class WatermarkPlanner:
         self._sweep = Sweep(self._settings, self._collector, self._feed, indexed=self._indexed)
         self._feed_from = ""
 
-    def _prepare(self, position: WatermarkPosition) -> Generator[StoreRequest, Any, None]:
+    def _prepare(self, position: WatermarkPosition) -> Generator[StoreRequest, Any]:
         yield from self._collector.ahead.tidy()
         if self._fed and not position.feed and not self._feed_from:
             self._feed_from = yield GetFeedEnd()

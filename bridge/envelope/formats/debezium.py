@@ -204,7 +204,7 @@ def _column(placed: PlacedColumn, columns: Mapping[str, str]) -> ConnectValue:
 def _typed(column_type: ColumnType, text: str | None, what: str, setting: str) -> ConnectValue:
     try:
         return column_type.value(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         why = f"{what} is not of type {column_type.name} (records.debezium.{setting})"
         raise UnencodableError(why) from None
 

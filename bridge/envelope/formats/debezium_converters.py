@@ -8,7 +8,7 @@ import re
 from base64 import b64encode
 from decimal import Decimal
 from functools import lru_cache
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 __all__ = ["ConnectSchema", "ConnectValue", "Converter", "convert", "java_string"]
 
@@ -16,7 +16,7 @@ Converter = Literal["string", "json", "json-schemas", "bytes", "avro", "apicurio
 """StringConverter, JsonConverter without and with ``schemas.enable``, BinaryDataConverter, or
 Confluent's or Apicurio's AvroConverter."""
 
-ConnectValue: TypeAlias = (
+type ConnectValue = (
     "bool | int | float | str | bytes | list[ConnectValue] | dict[str, ConnectValue] | None"
 )
 """A value that fits its schema. A struct is a dict with all of the schema's fields, in order."""
@@ -41,8 +41,8 @@ class ConnectSchema(NamedTuple):
     optional: bool = True
     name: str | None = None
     version: int | None = None
-    fields: "tuple[tuple[str, ConnectSchema], ...]" = ()
-    items: "ConnectSchema | None" = None
+    fields: tuple[tuple[str, ConnectSchema], ...] = ()
+    items: ConnectSchema | None = None
 
 
 def convert(converter: Converter, schema: ConnectSchema, value: ConnectValue) -> bytes | None:
@@ -113,7 +113,7 @@ def _schema_json(schema: ConnectSchema) -> str:
     return _json(_described(schema))
 
 
-def _described(schema: ConnectSchema) -> "dict[str, ConnectValue]":
+def _described(schema: ConnectSchema) -> dict[str, ConnectValue]:
     found: dict[str, ConnectValue] = {"type": schema.type}
     if schema.type == "struct":
         found["fields"] = [_described(below) | {"field": name} for name, below in schema.fields]

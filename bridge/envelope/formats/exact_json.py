@@ -83,7 +83,7 @@ def is_json(data: bytes) -> bool:
     """Return whether the bytes are one JSON value in UTF-8, as RFC 8259 defines it."""
     try:
         _decode(_SYNTAX, data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

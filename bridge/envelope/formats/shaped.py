@@ -162,7 +162,7 @@ class _Member:
     prefix: str
     writer: PartWriter | None = None
     omit_null: bool = False
-    members: "list[_Member] | None" = None
+    members: list[_Member] | None = None
 
 
 class _ValueWriter:

@@ -31,7 +31,7 @@ def type_from_payload(path: tuple[str, ...], row: JournalRow) -> JournalRow:
     """Return the row with its payload's string at `path` as its type; unchanged without one."""
     try:
         found = _DECODER.decode((row.payload or b"").decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return row
     for name in path:
         found = found.get(name) if isinstance(found, dict) else None

@@ -75,7 +75,7 @@ class CassandraUrl:
     tls: Tls | None = None
 
     @classmethod
-    def of(cls, url: str) -> "CassandraUrl":
+    def of(cls, url: str) -> CassandraUrl:
         """Parse a URL; raise `ConfigError` for an unknown option."""
         parts = UrlParts(url)
         options = parts.options

@@ -28,7 +28,7 @@ class Tls:
     server_name: str | None
 
     @classmethod
-    def take_from(cls, options: dict[str, str]) -> "Tls | None":
+    def take_from(cls, options: dict[str, str]) -> Tls | None:
         """Remove the TLS options from those of a URL. Any of them but ``ssl=false`` turns TLS on.
 
         Raises:

@@ -20,7 +20,7 @@ class DynamodbUrl:
     endpoint: str | None
 
     @classmethod
-    def of(cls, url: str) -> "DynamodbUrl":
+    def of(cls, url: str) -> DynamodbUrl:
         """Parse a URL; raise `ConfigError` for an unknown option or for credentials."""
         parts, endpoint = UrlParts(url), url_options(url, "endpoint").get("endpoint")
         return cls(parts.hosts[0], parts.name, endpoint)

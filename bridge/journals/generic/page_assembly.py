@@ -28,7 +28,7 @@ class IdPage:
     rows: list[JournalRow]
     more: bool
 
-    def after(self, lower: "IdPage", limits: PageLimits) -> "IdPage":
+    def after(self, lower: IdPage, limits: PageLimits) -> IdPage:
         """Append these rows to a page with lower ids, within the limits."""
         if lower.more:
             return lower

@@ -25,12 +25,12 @@ __all__ = ["BridgeTables"]
 _NAME: Final = Unicode(255)
 
 
-def _own_id() -> "Column[int]":
+def _own_id() -> Column[int]:
     number = BigInteger().with_variant(Integer(), "sqlite")
     return Column("ordering", number, Identity(start=1), primary_key=True)
 
 
-def _counted_id() -> "Column[int]":
+def _counted_id() -> Column[int]:
     return Column("ordering", BigInteger, primary_key=True, autoincrement=False)
 
 

@@ -56,7 +56,7 @@ class MongodbSource(UnorderedSource):
         for found in self._documents(wanted, None):
             try:
                 events = [self.stored(row) for row in self._collection.rows(found)]
-            except (ArithmeticError, KeyError, TypeError, ValueError):  # it has no usable key
+            except ArithmeticError, KeyError, TypeError, ValueError:  # it has no usable key
                 events = [(stand_in_id(ascii(found["_id"]).encode()), 0, None, None)]
             yield from events
 

@@ -48,7 +48,7 @@ class PurgeCheckpoint:
     later_at_ms: int = 0
 
     @classmethod
-    def parse(cls, text: str) -> "PurgeCheckpoint":
+    def parse(cls, text: str) -> PurgeCheckpoint:
         """Decode a stored checkpoint."""
         fields = json.loads(text)
         return cls(**{**fields, "waiting": tuple((p, f, n) for p, f, n in fields["waiting"])})
@@ -60,7 +60,7 @@ class PurgeCheckpoint:
 
     def advanced(
         self, position: str, parked: Iterable[ParkedEntity], now_ms: int, retention_ms: int
-    ) -> "PurgeCheckpoint":
+    ) -> PurgeCheckpoint:
         """Return the checkpoint after all rows before `position` were published or parked.
 
         Published rows are kept for at least `retention_ms`, and at most twice as long.

@@ -6,19 +6,18 @@
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
-from typing import Protocol, Self, TypeVar, runtime_checkable
+from typing import Protocol, Self, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
 
-__all__ = ["Conn", "JsonStateValue", "KnowsUse", "ReplicatedTable", "StateChange", "StateTable"]
+__all__ = ["JsonStateValue", "KnowsUse", "ReplicatedTable", "StateChange", "StateTable"]
 
-Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
 
 StateChange = Callable[[Mapping[str, str]], Mapping[str, str]]
 """Computes the keys to write from the keys that are stored."""
 
 
-class StateTable(Protocol[Conn]):
+class StateTable[Conn](Protocol):
     """The rows of one relay, as `bridge.journals.shared.restores.witness` needs them."""
 
     @property
@@ -43,7 +42,7 @@ class StateTable(Protocol[Conn]):
 
 
 @runtime_checkable
-class ReplicatedTable(Protocol[Conn]):
+class ReplicatedTable[Conn](Protocol):
     """A `StateTable` whose database can prove that a new primary continues the former one's log."""
 
     def log_position(self, conn: Conn, /) -> str | None:
@@ -54,7 +53,7 @@ class ReplicatedTable(Protocol[Conn]):
 
 
 @runtime_checkable
-class KnowsUse(Protocol[Conn]):
+class KnowsUse[Conn](Protocol):
     """A `StateTable` that can distinguish a new installation from one that has lost witnesses."""
 
     def is_unused(self, conn: Conn, /) -> bool:

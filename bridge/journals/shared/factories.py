@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor
@@ -16,11 +15,9 @@ from bridge.journals.ports.verify import VerifySource
 
 __all__ = ["SqlFactories", "SqlTarget"]
 
-Table = TypeVar("Table")
-
 
 @dataclass(frozen=True)
-class SqlTarget(Generic[Table]):
+class SqlTarget[Table]:
     """A `Target` with its URL read, and its table described in the backend's terms.
 
     Attributes:
@@ -40,7 +37,7 @@ class SqlTarget(Generic[Table]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class SqlFactories(Generic[Table]):
+class SqlFactories[Table]:
     """The `Factories` of one backend and ordering, from the constructors of its adapters."""
 
     table_of: Callable[[Target], Table]

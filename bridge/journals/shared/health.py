@@ -12,7 +12,7 @@ from bridge.journals.ports.losses import (
     UNDONE_KEY,
     UNREAD_KEY,
 )
-from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.lazy_connection import Closeable, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.trigger.interruptions import CAUSE_KEY
@@ -20,7 +20,7 @@ from bridge.journals.shared.trigger.interruptions import CAUSE_KEY
 __all__ = ["SqlHealth"]
 
 
-class SqlHealth(LazyConnection[Handle], JournalHealth):
+class SqlHealth[Handle: Closeable](LazyConnection[Handle], JournalHealth):
     """A `JournalHealth` over its own connection; a subclass adds the queries of its tables."""
 
     def __init__(self, state: SqlState[Handle], *, has_outbox: bool) -> None:

@@ -3,28 +3,24 @@
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
-__all__ = ["Handle", "LazyConnection"]
+__all__ = ["Closeable", "LazyConnection"]
 
 
-class _Closeable(Protocol):
+class Closeable(Protocol):
     def close(self) -> None: ...
 
 
-Handle = TypeVar("Handle", bound=_Closeable)
-"""The backend's connection type."""
-
-
-class LazyConnection(ABC, Generic[Handle]):
-    """The base of adapters that own one connection."""
+class LazyConnection[Handle: Closeable](ABC):
+    """The base of adapters that own one connection, of the backend's type `Handle`."""
 
     _conn: Handle | None = None
 
     @abstractmethod
     def _connect(self) -> Handle: ...
 
-    def _prepare(self, conn: Handle, /) -> None:
+    def _prepare(self, conn: Handle, /) -> None:  # noqa: B027 - most need nothing
         """Set up a new connection. If this raises, `close` still closes it."""
 
     def _connected(self) -> Handle:

@@ -32,7 +32,7 @@ from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.ports.outbox_table import MARKS_KEY, OutboxTable
-from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.lazy_connection import Closeable, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
@@ -120,7 +120,7 @@ def _numbers(column: object) -> tuple[int, ...]:
     return () if column is None else tuple(map(int, str(column).split(",")))
 
 
-class SqlOutboxTable(LazyConnection[Handle], OutboxTable):
+class SqlOutboxTable[Handle: Closeable](LazyConnection[Handle], OutboxTable):
     """An `OutboxTable` over its own connection; a subclass adds the statements on the table.
 
     Args:

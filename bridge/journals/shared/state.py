@@ -11,7 +11,7 @@ from bridge.core.model.positions import Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.losses import TRIGGER_REPAIRED
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.ports.state import Conn, StateTable
+from bridge.journals.ports.state import StateTable
 from bridge.journals.shared.log.gap import LOG_GAP_KEY, unread_flag
 from bridge.journals.shared.restores.witness import new_token
 
@@ -23,7 +23,7 @@ CHECKPOINT_KEY = "outbox"
 _NO_CHECKPOINT = "bridge_state holds no purge checkpoint of this app"
 
 
-class SqlState(StateTable[Conn]):
+class SqlState[Conn](StateTable[Conn]):
     """A `StateTable`; a subclass adds the statements, the lock and its format of positions.
 
     Args:

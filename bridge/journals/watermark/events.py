@@ -2,14 +2,12 @@
 
 from collections.abc import Callable
 from decimal import Decimal
-from typing import TypeVar
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import shortened
 
 __all__ = ["converted", "deleted_number", "unreadable"]
 
-_Item = TypeVar("_Item")
 
 _MIN_INT64, _MAX_INT64 = -(2**63), 2**63 - 1
 
@@ -17,8 +15,8 @@ _ALL_EVENTS = 2**53 - 1
 """JavaScript's largest exact integer. An application that deletes up to it means "all events"."""
 
 
-def converted(
-    persistence_id: str, number: int, convert: Callable[[_Item], JournalRow], item: _Item
+def converted[Item](
+    persistence_id: str, number: int, convert: Callable[[Item], JournalRow], item: Item
 ) -> JournalRow:
     """Return ``convert(item)``, or an `UnreadableRow` if that raises or gives wrong types."""
     try:

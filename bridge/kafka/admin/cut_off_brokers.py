@@ -75,7 +75,7 @@ class BrokerSurvey:
                 admin = self._client(",".join(self._settings.known_addresses))
             if listed := self._note(admin.list_topics(self._topic, _RESPONSE_S)):
                 self._settings.remember(listed - self._cut_off)
-        except (KafkaException, BridgeError):
+        except KafkaException, BridgeError:
             return
         self._admin = admin
 
@@ -109,7 +109,7 @@ class BrokerSurvey:
     def _metadata(self, address: str) -> ClusterMetadata | None:
         try:
             return self._client(address).list_topics(self._topic, _RESPONSE_S)
-        except (KafkaException, BridgeError):
+        except KafkaException, BridgeError:
             return None
 
     def _client(self, servers: str) -> AdminClient:

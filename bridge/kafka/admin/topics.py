@@ -6,7 +6,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from itertools import groupby, product
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import (
@@ -55,7 +55,6 @@ __all__ = [
     "parked_topic_name",
 ]
 
-T = TypeVar("T")
 
 _Described = Mapping[str, TopicDescription]
 _UNKNOWN_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._NOENT)
@@ -179,7 +178,7 @@ class KafkaTopics:
     def _negotiate(self, name: str, shape: _Shape) -> tuple[dict[str, str], dict[str, str]]:
         try:
             brokers = list(self.broker_settings().values())
-        except (AclError, SetupError):
+        except AclError, SetupError:
             brokers = []
         optional = optional_settings(shape.settings, brokers) - self.defaults.config.keys()
         return accepted_settings(
@@ -215,7 +214,7 @@ class KafkaTopics:
                 require_accepted(name, errors[name], self.defaults.config)
         return errors
 
-    def _result(self, request: "Future[T]") -> T:
+    def _result[T](self, request: Future[T]) -> T:
         return await_result(request, settings=self._connection)
 
     def grow(self, name: str, partitions: int) -> None:
@@ -357,7 +356,7 @@ class KafkaTopics:
         with kafka_errors(doing):
             return fetch_metadata(self._admin, self._connection, None, CALL_TIMEOUT_S)
 
-    def _of_existing(self, names: Iterable[str], request: Callable[[_Described], T]) -> T:
+    def _of_existing[T](self, names: Iterable[str], request: Callable[[_Described], T]) -> T:
         """Make a request about the topics that exist, and again if one is deleted meanwhile."""
         topics = self._describe(names)
         try:

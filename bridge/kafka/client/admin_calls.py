@@ -4,7 +4,6 @@ from concurrent import futures
 from concurrent.futures import Future
 from copy import copy
 from functools import partial
-from typing import TypeVar
 
 from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, ClusterMetadata
@@ -25,7 +24,6 @@ __all__ = [
     "fetch_metadata",
 ]
 
-T = TypeVar("T")
 
 CALL_TIMEOUT_S = 10.0
 _RESPONSE_TIMEOUT_S = 15.0
@@ -82,7 +80,7 @@ class BrokerWait(Deadline):
             error = KafkaError(error.code(), f"{error.str()}; {outage.what}")
         return KafkaException(error)
 
-    def _start_diagnosis(self) -> "Future[BridgeError | None] | None":
+    def _start_diagnosis(self) -> Future[BridgeError | None] | None:
         if self._diagnosis is None and self._settings is not None:
             self._diagnosis = in_background(partial(diagnose, self._settings))
         return self._diagnosis
@@ -95,8 +93,8 @@ class BrokerWait(Deadline):
         raise copy(cause)
 
 
-def await_result(
-    request: "Future[T]", limit_s: float | None = None, *, settings: KafkaSettings | None = None
+def await_result[T](
+    request: Future[T], limit_s: float | None = None, *, settings: KafkaSettings | None = None
 ) -> T:
     """Wait for the response to a request.
 

@@ -34,7 +34,7 @@ class ClientSlot:
         self._taken_s = 0.0
 
     @contextmanager
-    def taken(self) -> Iterator["ClientSlot"]:
+    def taken(self) -> Iterator[ClientSlot]:
         """Provide this slot, or a temporary empty one if another thread needs it for long."""
         wait_s = max(0.0, self._taken_s + _SHORT_USE_S - time.monotonic())
         if not self._lock.acquire(timeout=wait_s):
@@ -63,7 +63,7 @@ class KeptClients:
         return self._slots.setdefault(purpose, ClientSlot())
 
 
-_by_settings: "WeakValueDictionary[object, KeptClients]" = WeakValueDictionary()
+_by_settings: WeakValueDictionary[object, KeptClients] = WeakValueDictionary()
 _lock = threading.Lock()
 
 

@@ -7,7 +7,7 @@ import threading
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future, wait
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import KafkaException
 
@@ -16,12 +16,11 @@ from bridge.kafka.client.oauth_tokens import with_shared_token
 
 __all__ = ["collect_garbage", "create_client", "free_clients", "has_live_clients", "in_background"]
 
-T = TypeVar("T")
 
 _FREE_LIMIT_S = 2.0
 
 # A client cannot be referenced weakly. Its logger can, and is released after its threads end.
-_loggers_of_live_clients: "weakref.WeakSet[logging.LoggerAdapter[Any]]" = weakref.WeakSet()
+_loggers_of_live_clients: weakref.WeakSet[logging.LoggerAdapter[Any]] = weakref.WeakSet()
 _collecting = threading.Lock()
 
 _SPARE_CLIENTS = 16
@@ -31,7 +30,7 @@ reference cycle, with its threads and sockets, and an idle process rarely collec
 _collect_at = _SPARE_CLIENTS
 
 
-def create_client(
+def create_client[T](
     client: Callable[[dict[str, Any]], T], properties: dict[str, Any], *, shares_token: bool = True
 ) -> T:
     """Create a producer, consumer or admin client.
@@ -71,7 +70,7 @@ def _refusal(reason: str, properties: dict[str, Any]) -> ConfigError:
     return ConfigError(what, "correct kafka.properties")
 
 
-def in_background(call: Callable[[], T]) -> "Future[T]":
+def in_background[T](call: Callable[[], T]) -> Future[T]:
     """Run a blocking call on a daemon thread, so that the caller can stop waiting for it."""
     future: Future[T] = Future()
     pending = [call]

@@ -52,7 +52,7 @@ def listener_error(
     try:
         context = tls_context(security) if security.uses_tls else None
         offered = _sasl_mechanisms(address, context)
-    except (TimeoutError, ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError):
+    except TimeoutError, ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError:
         return None
     except OSError as e:
         return client_certificate_error(address, security, str(e)) or _transport_error(
@@ -166,7 +166,7 @@ def _sasl_mechanisms(address: str, context: ssl.SSLContext | None) -> list[str] 
                 (size,) = struct.unpack_from(">h", body, at)
                 names.append(body[at + 2 : at + 2 + size].decode(errors="replace"))
                 at += 2 + size
-        except (OSError, struct.error):
+        except OSError, struct.error:
             return None
     if error == _ILLEGAL_SASL_STATE:
         return []

@@ -131,7 +131,7 @@ class TokenSource:
         # The original is kept, and with a traceback it would keep the caller's clients alive.
         raise error.detached() if isinstance(error, BridgeError) else error
 
-    def refresh(self) -> "tuple[Future[Token], float]":
+    def refresh(self) -> tuple[Future[Token], float]:
         """Start a request unless one is running; return it, and its monotonic start time."""
         with self._lock:
             running, now_s = self._request, time.monotonic()
@@ -142,7 +142,7 @@ class TokenSource:
                 ).start()
             return running
 
-    def _run(self, request: "Future[Token]") -> None:
+    def _run(self, request: Future[Token]) -> None:
         began_s = time.time()
         try:
             token = self._fetch(self._token is not None)
@@ -334,7 +334,7 @@ def _request_token(request: urllib.request.Request, context: ssl.SSLContext, wor
         found = json.loads(body)
         value = found["access_token"]
         return Token(value, _expiry_s(value) or time.time() + float(found.get("expires_in", 0)))
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         if worked:
             raise _unavailable(request.full_url, "it returned no access_token") from None
         raise SetupError(
@@ -352,7 +352,7 @@ def _expiry_s(token: str) -> float | None:
         # The broker verifies the token.
         claims = jwt.decode(token.encode(), options={"verify_signature": False})
         return float(claims["exp"])
-    except (jwt.InvalidTokenError, KeyError, TypeError, ValueError):
+    except jwt.InvalidTokenError, KeyError, TypeError, ValueError:
         return None
 
 

@@ -6,7 +6,6 @@ is trusted to report that a topic does not exist.
 
 from collections.abc import Callable, Collection
 from concurrent.futures import Future
-from typing import TypeVar
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -19,7 +18,6 @@ from bridge.retry import attempts
 
 __all__ = ["existing_on_controller", "retry_on_stale_metadata"]
 
-T = TypeVar("T")
 
 _LIMIT_S = 10.0
 _PAUSE = wait_exponential(multiplier=0.02, max=0.2)
@@ -70,7 +68,7 @@ def existing_on_controller(admin: AdminClient, names: Collection[str]) -> list[s
     return [name for name, future in futures.items() if _exists(name, future)]
 
 
-def _exists(name: str, future: "Future[None]") -> bool:
+def _exists(name: str, future: Future[None]) -> bool:
     try:
         await_result(future)
     except KafkaException as e:
@@ -81,7 +79,7 @@ def _exists(name: str, future: "Future[None]") -> bool:
     return False
 
 
-def retry_on_stale_metadata(request: Callable[[], T]) -> T:
+def retry_on_stale_metadata[T](request: Callable[[], T]) -> T:
     """Return the result of a request about an existing topic, retrying while metadata is stale.
 
     Raises:

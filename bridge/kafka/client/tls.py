@@ -82,7 +82,7 @@ def trust(properties: Mapping[str, str], prefix: str) -> ssl.SSLContext:
     Raises:
         ConfigError: the CA cannot be read.
     """
-    # Not create_default_context: since Python 3.13 it rejects certificates that librdkafka accepts.
+    # Not create_default_context: it rejects certificates that librdkafka accepts.
     context = _Context(ssl.PROTOCOL_TLS_CLIENT)
     location = properties.get(f"{prefix}.ca.location", "probe")
     pem = properties.get(f"{prefix}.ca.pem")

@@ -255,7 +255,7 @@ class GroupConsumer:
         try:
             async with asyncio.timeout(_POSITION_S):
                 position = await self._consumer.position(TopicPartition(*tp))
-        except (IllegalStateError, TimeoutError):
+        except IllegalStateError, TimeoutError:
             return None
         return int(position)
 

@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple, Self, TypeAlias, cast
+from typing import Any, Final, NamedTuple, Self, cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
@@ -15,7 +15,7 @@ from bridge.kafka.client.throttling import Throttling
 
 __all__ = ["NO_END", "LogRecord", "OffsetRanges", "RangeReader", "SilenceLimit", "headers_of"]
 
-OffsetRanges: TypeAlias = Mapping[PartitionId, tuple[int, int]]
+type OffsetRanges = Mapping[PartitionId, tuple[int, int]]
 """The offsets [start, end) of each partition."""
 
 NO_END: Final = sys.maxsize

@@ -25,7 +25,7 @@ _LAST_OFFSETS: Final = 200
 
 def tail(
     settings: KafkaSettings, topic: str, partitions: int, *, from_beginning: bool
-) -> Generator[LogRecord, None, None]:
+) -> Generator[LogRecord]:
     """Yield a topic's committed records without end, in order within each partition.
 
     Args:
@@ -42,9 +42,7 @@ def tail(
         yield from reader.records({(topic, p): (start, NO_END) for p in range(partitions)})
 
 
-def read_partition(
-    settings: KafkaSettings, topic: str, partition: int
-) -> Generator[LogRecord, None, None]:
+def read_partition(settings: KafkaSettings, topic: str, partition: int) -> Generator[LogRecord]:
     """Yield the committed records of one partition, up to its last stable offset.
 
     Raises:

@@ -93,7 +93,7 @@ def _record(tp: PartitionId, message: Message) -> OutboundRecord:
     """Return a record that the publishers send with the same bytes."""
     try:
         headers = [(name, _header_value(value)) for name, value in headers_of(message)]
-    except (UnicodeDecodeError, SystemError):  # another producer's header name is not UTF-8
+    except UnicodeDecodeError, SystemError:  # another producer's header name is not UTF-8
         headers = []
     key, (_, timestamp_ms) = message.key() or b"", message.timestamp()
     return OutboundRecord(*tp, key, message.value(), timestamp_ms, headers)

@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.config.schema_registry import SchemaRegistry
 from bridge.drivers.extras import require_driver
@@ -23,7 +23,6 @@ from bridge.errors import (
 
 __all__ = ["ReadOnlyError", "RegistryClient", "SchemaRefusedError"]
 
-T = TypeVar("T")
 
 _NOT_FOUND = range(40401, 40404)
 """The registry's codes for an unknown subject, version or schema; not for an unknown path."""
@@ -183,7 +182,7 @@ class RegistryClient:
     def _schema(self, schema: AvroSchema) -> object:
         return self._api.Schema(schema.text, "AVRO")
 
-    def _call(self, doing: str, call: Callable[[], T]) -> T | None:
+    def _call[T](self, doing: str, call: Callable[[], T]) -> T | None:
         """Return the result; None if the registry does not know the subject or schema."""
         where = f"the schema registry at {self._url}, {doing}"
         self._client.clear_caches()

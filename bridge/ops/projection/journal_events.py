@@ -116,7 +116,7 @@ class JournalEvents:
             encoded = self._encoded(rows)
             if problem := next((one.problem for one in encoded if one.problem), None):
                 return problem
-            entries = map(self._entry, rows, (one.records[0] for one in encoded))
+            entries = map(self._entry, rows, (one.records[0] for one in encoded), strict=True)
             self.index.execute_each("INSERT INTO applied VALUES (?, ?, ?, ?, ?, ?, ?)", entries)
         self.index.sort("applied", "topic, part, pid")
         return None

@@ -6,7 +6,6 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from functools import partial
 from itertools import chain, islice
-from typing import TypeVar
 
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback
@@ -47,7 +46,6 @@ __all__ = ["Rebuild", "read_journals"]
 
 _log = get_logger("bridge.projection")
 
-T = TypeVar("T")
 
 _RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
 _ENTRIES_AT_ONCE = 1_000
@@ -186,7 +184,7 @@ class Rebuild:
                 return claim
         raise self._taken_over()
 
-    async def _retrying(self, step: Callable[[], Awaitable[T]]) -> T:
+    async def _retrying[T](self, step: Callable[[], Awaitable[T]]) -> T:
         failures = 0
         while True:
             try:

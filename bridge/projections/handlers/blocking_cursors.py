@@ -9,14 +9,13 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from functools import partial
 from threading import Lock
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from sqlalchemy.connectors.asyncio import AsyncAdapt_dbapi_cursor
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 __all__ = ["BlockingCursors", "complete"]
 
-T = TypeVar("T")
 
 _KEPT_WRITES: Final = 32
 """Each holds the values of its last statement, and a handler may write new SQL for each event."""
@@ -75,7 +74,7 @@ class BlockingCursors:
             if replaced is not None:
                 pooled.cursor = replaced
 
-    def run(self, result: "_Cursor", sql: Any, values: Any, *, many: bool) -> None:
+    def run(self, result: _Cursor, sql: Any, values: Any, *, many: bool) -> None:
         """Run a statement, and leave all that it returns in `result`."""
         may_repeat = not many and values is not None and isinstance(sql, str)
         with self.in_use:
@@ -89,7 +88,7 @@ class BlockingCursors:
         if may_repeat and is_write and write is None and len(self._writes) < _KEPT_WRITES:
             self._writes[sql] = self._keep(cursor, sql, values)
 
-    def _run_on_cursor(self, result: "_Cursor", sql: Any, values: Any, *, many: bool) -> Any:
+    def _run_on_cursor(self, result: _Cursor, sql: Any, values: Any, *, many: bool) -> Any:
         cursor = self.driver.cursor()
         self.driver.wait = self._wait_at_once
         try:
@@ -127,7 +126,7 @@ class _Cursor(AsyncAdapt_dbapi_cursor):
         self._rows.clear()
 
 
-def complete(steps: Coroutine[Any, Any, T]) -> T:
+def complete[T](steps: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends."""
     try:
         steps.send(None)

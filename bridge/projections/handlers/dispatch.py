@@ -6,11 +6,12 @@ Payloads are validated as pydantic models, dataclasses or TypedDicts. No error q
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Literal, TypeVar, overload
+from typing import Any, Literal, overload
 
 from pydantic import PydanticUserError, ValidationError
 from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection
+from typing_extensions import is_typeddict  # unlike typing's, it also knows its own TypedDict
 
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError, shortened
@@ -22,9 +23,14 @@ from bridge.projections.handlers.sessions import (
     is_session_class,
     require_same_kind,
 )
-from bridge.projections.handlers.signatures import is_async, is_generator, name_of, resolved
+from bridge.projections.handlers.signatures import (
+    is_async,
+    is_generator,
+    name_of,
+    resolved,
+    signature_of,
+)
 from bridge.projections.handlers.threads import call_on_thread
-from bridge.projections.handlers.typed_dicts import is_typed_dict, with_backported_typed_dicts
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.writer.aliases import fields_of, nodes_of
 from bridge.writer.events import Event as WriterEvent
@@ -33,7 +39,6 @@ from bridge.writer.models import ModelCodec
 
 __all__ = ["Dispatcher", "functions_of", "is_plain_dispatcher"]
 
-_F = TypeVar("_F", bound=Callable[..., Any])
 _Role = Literal["payload", "event", "tx"]
 
 _PROBLEMS_SHOWN = 5
@@ -53,14 +58,12 @@ class PayloadParser:
         self.model = model
         self._function = function
         try:
-            self._codec = ModelCodec(with_backported_typed_dicts(model))
+            self._codec = ModelCodec(model)
         except (PydanticUserError, NameError) as e:
             code = getattr(e, "code", "undefined-annotation")
             raise ConfigError(
                 f"{function}: pydantic cannot validate {model.__name__} ({code})",
-                "import TypedDict from typing_extensions"
-                if code == "typed-dict-version"
-                else "give its fields types that pydantic supports, defined at module level above "
+                "give its fields types that pydantic supports, defined at module level above "
                 "the function",
             ) from e
         self._declared = set(_declared_names(self._codec.schema))
@@ -110,10 +113,10 @@ class Dispatcher:
         self._deletions: _Route | None = None
 
     @overload
-    def on(self, function: _F, /) -> _F: ...
+    def on[F: Callable[..., Any]](self, function: F, /) -> F: ...
 
     @overload
-    def on(self, *types: str) -> Callable[[_F], _F]: ...
+    def on[F: Callable[..., Any]](self, *types: str) -> Callable[[F], F]: ...
 
     def on(self, *types: Any) -> Any:
         """Register the decorated function for these event types, or for its model's class name.
@@ -136,7 +139,7 @@ class Dispatcher:
             )
         return lambda function: self._register(function, types)
 
-    def on_deleted(self, function: _F, /) -> _F:
+    def on_deleted[F: Callable[..., Any]](self, function: F, /) -> F:
         """Register the decorated function for all tombstones, which otherwise go by their type.
 
         Raises:
@@ -163,7 +166,7 @@ class Dispatcher:
                 'register one, or use Dispatcher(on_unknown="ignore")'
             )
 
-    def _register(self, function: _F, types: Sequence[str]) -> _F:
+    def _register[F: Callable[..., Any]](self, function: F, types: Sequence[str]) -> F:
         route = _Route(function)
         if not types and route.parser is not None:
             types = [route.parser.model.__name__]
@@ -206,7 +209,7 @@ class _Route:
             raise ConfigError(
                 f"{self.name} is a generator, whose body would never run", "remove its `yield`"
             )
-        self._signature = inspect.signature(function)
+        self._signature = signature_of(function)
         for parameter in self._signature.parameters.values():
             if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
                 self._add(parameter)
@@ -276,7 +279,7 @@ class _Route:
 def _role(name: str, kind: object) -> _Role | None:
     if kind is Event or (name == "event" and kind is inspect.Parameter.empty):
         return "event"
-    if is_model_class(kind) or (is_typed_dict(kind) and name != "tx"):
+    if is_model_class(kind) or (is_typeddict(kind) and name != "tx"):
         return "payload"
     is_tx = name == "tx" or is_session_class(kind) or kind in (Connection, AsyncConnection)
     return "tx" if is_tx else None

@@ -12,7 +12,7 @@ from contextlib import nullcontext, suppress
 from contextvars import ContextVar
 from functools import partial
 from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from greenlet import getcurrent, greenlet
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
@@ -23,7 +23,6 @@ from bridge.projections.handlers.threads import start_on_thread
 
 __all__ = ["call_plain", "in_loop", "is_off_loop", "off_loop", "run_sync", "stays_in_loop"]
 
-T = TypeVar("T")
 
 stays_in_loop = ContextVar("stays_in_loop", default=False)
 """Set for a handler whose plain functions need the running loop, such as to start a task."""
@@ -39,14 +38,14 @@ class AbandonedError(Exception):
         super().__init__("the handler was cancelled, and its transaction is rolled back")
 
 
-async def call_plain(tx: Any, function: Callable[[Any], T]) -> T:
+async def call_plain[T](tx: Any, function: Callable[[Any], T]) -> T:
     """Call a function on a thread, with the synchronous form of a transaction."""
     if is_off_loop():
         return function(_plain_form(tx))
     return await off_loop(tx, partial(run_sync, tx, function))
 
 
-async def off_loop(tx: Any, steps: Callable[[], Coroutine[Any, Any, T]]) -> T:
+async def off_loop[T](tx: Any, steps: Callable[[], Coroutine[Any, Any, T]]) -> T:
     """Run a coroutine on a thread. It must wait only through `in_loop` and `run_sync`.
 
     If this is cancelled, the transaction is rolled back, and the thread runs on without it.
@@ -59,14 +58,14 @@ async def off_loop(tx: Any, steps: Callable[[], Coroutine[Any, Any, T]]) -> T:
     return result
 
 
-async def run_sync(tx: Any, function: Callable[[Any], T]) -> T:
+async def run_sync[T](tx: Any, function: Callable[[Any], T]) -> T:
     """Call a function on this thread, with the synchronous form of a transaction."""
     if isinstance(tx, AsyncConnection | AsyncSession) and not is_off_loop():
         return await tx.run_sync(function)
     return function(_plain_form(tx))
 
 
-async def in_loop(awaitable: Awaitable[T]) -> T:
+async def in_loop[T](awaitable: Awaitable[T]) -> T:
     """Await something in the event loop, also from a coroutine that `off_loop` runs."""
     return await_only(awaitable) if is_off_loop() else await awaitable
 
@@ -172,7 +171,7 @@ async def _outcome(awaitable: Awaitable[object]) -> tuple[object, BaseException 
     """Return a result or an error. Only the cancellation of this task is raised."""
     try:
         return await awaitable, None
-    except (GeneratorExit, KeyboardInterrupt):
+    except GeneratorExit, KeyboardInterrupt:
         raise
     except BaseException as e:
         task = asyncio.current_task()

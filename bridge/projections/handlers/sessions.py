@@ -4,10 +4,9 @@ Each call has its own session, which is flushed before the call counts as done. 
 to the event that caused it, and no cached row outlives a statement of another function.
 """
 
-import inspect
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, TypeAlias, TypeGuard
+from typing import Any, Final, TypeGuard
 
 from sqlalchemy import Connection
 from sqlalchemy.exc import InvalidRequestError
@@ -17,7 +16,13 @@ from sqlalchemy.orm import Session
 from bridge.errors import ConfigError
 from bridge.projections.handlers.calling import call_with, finish
 from bridge.projections.handlers.off_loop import off_loop, run_sync
-from bridge.projections.handlers.signatures import defined_at, is_async, name_of, resolved
+from bridge.projections.handlers.signatures import (
+    defined_at,
+    is_async,
+    name_of,
+    resolved,
+    signature_of,
+)
 from bridge.projections.stores.base import HandlerMisuseError
 
 __all__ = [
@@ -32,7 +37,7 @@ __all__ = [
 ]
 
 _Function = Callable[..., Any]
-SessionClass: TypeAlias = type[Session] | type[AsyncSession]
+type SessionClass = type[Session] | type[AsyncSession]
 
 _OPTIONS: Final[dict[str, Any]] = {
     # The session's commit only flushes, and needs no savepoint.
@@ -80,7 +85,7 @@ def session_class_of(function: _Function, position: int) -> SessionClass | None:
     """
     if hasattr(function, "__wrapped__") and not _forwards_arguments(function):
         return None  # the annotations are not the decorator's, which may open the session itself
-    for parameter in list(inspect.signature(function).parameters.values())[position : position + 1]:
+    for parameter in list(signature_of(function).parameters.values())[position : position + 1]:
         kind = None
         with suppress(Exception):  # a handler need not have annotations that can be evaluated
             kind = resolved(parameter.annotation, function)
@@ -164,5 +169,5 @@ def _flush(session: Session) -> None:
 
 
 def _forwards_arguments(function: _Function) -> bool:
-    parameters = inspect.signature(function, follow_wrapped=False).parameters.values()
+    parameters = signature_of(function, follow_wrapped=False).parameters.values()
     return any(parameter.kind is parameter.VAR_POSITIONAL for parameter in parameters)

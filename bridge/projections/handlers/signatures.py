@@ -1,11 +1,12 @@
 """Inspect a user's function: its annotations, its kind, and where it is defined."""
 
 import inspect
+from annotationlib import Format
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from types import NoneType, UnionType
-from typing import Annotated, Any, Final, Union, get_args, get_origin
+from types import NoneType
+from typing import Annotated, Any, Final, ForwardRef, TypeAliasType, Union, get_args, get_origin
 
 from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
@@ -13,7 +14,15 @@ from sqlalchemy.orm import Session
 
 from bridge.envelope.inbound import Event
 
-__all__ = ["defined_at", "is_async", "is_generator", "is_kind", "name_of", "resolved"]
+__all__ = [
+    "defined_at",
+    "is_async",
+    "is_generator",
+    "is_kind",
+    "name_of",
+    "resolved",
+    "signature_of",
+]
 
 _Function = Callable[..., Any]
 
@@ -44,14 +53,21 @@ def is_generator(function: _Function) -> bool:
     return any(is_kind(function, kind) for kind in kinds)
 
 
+def signature_of(function: _Function, *, follow_wrapped: bool = True) -> inspect.Signature:
+    """Return a signature, even if an annotation names a class that is not imported at run time."""
+    return inspect.signature(
+        function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF
+    )
+
+
 def resolved(annotation: object, function: _Function) -> object:
-    """Return an annotation of a function as an object, without `Annotated` and `| None`.
+    """Return the class in a function's annotation, without aliases, `Annotated` and `| None`.
 
     A string is evaluated with the names of the function's module, except those that an enclosing
     function also defines: its own values cannot be reached, and the module's would be wrong.
 
     Raises:
-        Exception: the annotation is a string, and evaluating it raised this.
+        Exception: evaluating the annotation raised this.
     """
     inner = _innermost(function)
     module, hidden = getattr(inner, "__globals__", {}), _enclosing_names(inner)
@@ -59,9 +75,13 @@ def resolved(annotation: object, function: _Function) -> object:
     for _ in range(2):  # `from __future__ import annotations` quotes a quoted annotation again
         if isinstance(annotation, str):
             annotation = eval(annotation, names)  # as `typing.get_type_hints` does
+    if isinstance(annotation, ForwardRef):
+        return resolved(annotation.evaluate(locals=names), function)
+    if isinstance(annotation, TypeAliasType):
+        return resolved(annotation.__value__, function)
     origin, arguments = get_origin(annotation), get_args(annotation)
-    is_optional = origin in (Union, UnionType) and arguments[1:] == (NoneType,)
-    return arguments[0] if origin is Annotated or is_optional else annotation
+    is_optional = origin is Union and arguments[1:] == (NoneType,)
+    return resolved(arguments[0], function) if origin is Annotated or is_optional else annotation
 
 
 def name_of(function: _Function) -> str:

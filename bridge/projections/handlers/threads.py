@@ -12,7 +12,6 @@ from functools import partial
 from os import register_at_fork
 from queue import SimpleQueue
 from threading import Thread
-from typing import TypeAlias
 
 from bridge.projections.handlers.hosting import thread_scope
 
@@ -21,7 +20,7 @@ __all__ = ["call_on_thread", "start_on_thread", "thread_override"]
 thread_override = ContextVar[Callable[..., Awaitable[object]] | None]("override", default=None)
 """Replaces `call_on_thread` where a test needs the calls on its own thread."""
 
-_Calls: TypeAlias = SimpleQueue[tuple[Callable[[], object], Future[object]]]
+type _Calls = SimpleQueue[tuple[Callable[[], object], Future[object]]]
 
 _idle: list[_Calls] = []
 """Threads are used again, because a handler may keep a connection for each."""

@@ -8,7 +8,7 @@ unchanged. For a former owner that update matches no row, and its transaction ro
 
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from bridge.core.projection.offsets import (
     AppliedEvents,
@@ -41,8 +41,6 @@ __all__ = [
     "locks_of",
     "opened",
 ]
-
-Tx_co = TypeVar("Tx_co", covariant=True)
 
 
 class ClaimLostError(Exception):
@@ -135,7 +133,7 @@ class BatchLocks:
         return nullcontext()
 
 
-class OffsetStore(Protocol[Tx_co]):
+class OffsetStore[Tx_co](Protocol):
     """Stores offsets, and provides the transaction in which a handler changes the read model.
 
     Every method raises UnavailableError if the database is unreachable or busy, and SetupError if

@@ -147,7 +147,7 @@ class ReadModelDatabase:
         if self._owns_engine:
             await self._engine.dispose()
 
-    def beside(self, user: str) -> "ReadModelDatabase":
+    def beside(self, user: str) -> ReadModelDatabase:
         """Return this database with a pool of its own, such as for one projection's locks.
 
         The engine's pool may have just the connection that the batch or its handler needs.

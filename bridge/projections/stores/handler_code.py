@@ -32,7 +32,7 @@ class HandlerCode(NamedTuple):
     tables: frozenset[str]
 
     @classmethod
-    def of(cls, functions: Collection[Callable[..., Any]]) -> "HandlerCode":
+    def of(cls, functions: Collection[Callable[..., Any]]) -> HandlerCode:
         """Inspect a handler, or the functions of a dispatcher."""
         first: Any = inspect.unwrap(next(iter(functions), bool))
         while isinstance(first, partial):

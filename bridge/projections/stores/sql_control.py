@@ -371,7 +371,7 @@ class SqlControl:
         reached = await self.reached(projection, [entity], tags, source, {row: entity})
         return row in reached or has_reached(reached.get(entity), sequence_nr)
 
-    def for_waiters(self) -> "SqlControl":
+    def for_waiters(self) -> SqlControl:
         """Return a control that takes none of the worker's connections."""
         return SqlControl(self._database.beside(":waiters"))
 

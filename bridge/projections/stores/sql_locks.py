@@ -26,7 +26,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from hashlib import sha256
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import URL, NullPool, Select, select
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
@@ -40,7 +40,7 @@ from bridge.projections.stores.tables import matching
 
 __all__ = ["sql_locks"]
 
-_IsLost: TypeAlias = Callable[[], bool]
+type _IsLost = Callable[[], bool]
 
 _WAIT_S: Final = 5
 """How long a worker waits for a lock before it reports that the database is busy."""

@@ -34,7 +34,7 @@ _SETS_SESSION: Final = re.compile(
 )
 _WRITE: Final = re.compile(r"\s*(?:INSERT|UPDATE|DELETE)\b[^;]{,4000}", re.IGNORECASE)
 
-watches: dict[Connection | None, "StatementWatch"] = {}
+watches: dict[Connection | None, StatementWatch] = {}
 """The transactions that handlers are using."""
 
 

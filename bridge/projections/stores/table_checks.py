@@ -9,7 +9,7 @@ while the record's row is locked, so it sees both that change and the deletion, 
 """
 
 from collections.abc import Collection, Mapping
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 from sqlalchemy import Row, delete, func, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
@@ -29,7 +29,7 @@ __all__ = [
     "rebuild",
 ]
 
-Occasion: TypeAlias = Literal["start", "check", "after batch", "accept"]
+type Occasion = Literal["start", "check", "after batch", "accept"]
 
 _MAX_NAMED: Final = 10
 

@@ -197,7 +197,7 @@ class TableRecord:
         try:
             async with self._database.transaction(_CHECKING) as connection:
                 return await catalog.have_rows(connection, expected) != expected
-        except (SetupError, DBAPIError):  # a table is gone
+        except SetupError, DBAPIError:  # a table is gone
             return True
 
     async def _record(self, projection: str, writes: Writes, tx: AsyncConnection) -> bool:

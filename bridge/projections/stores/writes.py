@@ -3,14 +3,14 @@
 import re
 from collections.abc import Collection
 from functools import lru_cache
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from bridge.drivers.written_tables import is_own, written_tables
 from bridge.errors import SetupError
 
 __all__ = ["Use", "Writes", "bare", "not_transactional", "schema_of"]
 
-Use: TypeAlias = Literal["deleted", "inserted", "updated"]
+type Use = Literal["deleted", "inserted", "updated"]
 """From the weakest to the strongest. A table that is also read counts as updated."""
 
 _ADDS: Final = re.compile(r"\b(?:INSERT|UPDATE|REPLACE|MERGE)\b", re.IGNORECASE)

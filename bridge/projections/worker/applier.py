@@ -217,7 +217,7 @@ class Applier:
         try:
             async with self._turns.advance(claim, to, ()):
                 pass
-        except (ClaimLostError, BatchInterruptedError):
+        except ClaimLostError, BatchInterruptedError:
             return None
         self._observer.committed((), 0.0)
         retries = self._failures.retries[claim.key]
@@ -328,14 +328,14 @@ class Applier:
             if isinstance(e, SmallerBatchesError):
                 self._sizer.hold()
             return _Progress(claim)
-        except (RepeatBatchError, BatchInterruptedError):
+        except RepeatBatchError, BatchInterruptedError:
             return _Progress(claim)
         except ConflictError as e:
             return _Progress(claim, 0, Failure(None, e))
         except CommitFailedError as e:
             _log.warning("unavailable", projection=self._projection.name, code=e.code, error=e.what)
             return _Progress(claim, 0, Failure(None, e.__cause__ or e, gone=True))
-        except (BridgeError, ClaimLostError):
+        except BridgeError, ClaimLostError:
             raise
         except Exception as e:  # noqa: BLE001 - the database's own: a constraint checked at the end
             return _Progress(claim, 0, Failure(None, e))
@@ -367,7 +367,7 @@ class Applier:
         try:
             async with self._store.advance(claim, to, self._seen(claim.key, done)) as tx:
                 await self._add_dead_letters(tx, claim.key, done.waiting)
-        except (RepeatBatchError, ConflictError):
+        except RepeatBatchError, ConflictError:
             return _Progress(claim)
         return _Progress(replace(claim, next_offset=to), applied, failure)
 

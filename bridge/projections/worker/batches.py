@@ -71,7 +71,7 @@ class EventBatch(NamedTuple):
     waiting: list[BatchItem]
     refused: Refusal | None
 
-    def between(self, first: int, end: int) -> "EventBatch":
+    def between(self, first: int, end: int) -> EventBatch:
         """Return the part from offset `first` up to, and without, `end`."""
 
         def part(items: list[BatchItem]) -> list[BatchItem]:

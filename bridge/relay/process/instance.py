@@ -59,7 +59,7 @@ class Membership(Protocol):
     def assigned(self) -> frozenset[int]:
         """The shards assigned to this relay, as of the last `poll`."""
 
-    def join(self, revoked: "Revoked") -> None:
+    def join(self, revoked: Revoked) -> None:
         """Join the group. `revoked` is called with shards that are reassigned once it returns."""
 
     def poll(self, wait_ms: float) -> None:
@@ -324,7 +324,7 @@ class RelayInstance:
         stuck = {shard for shard, failure in self._failures.items() if self._is_stuck(failure)}
         return len(stuck | self._finished) == self._settings.shards and not self._runs
 
-    def _is_stuck(self, failure: "_Failure") -> bool:
+    def _is_stuck(self, failure: _Failure) -> bool:
         """Return whether a retry is pointless. A fenced group member just awaits the rebalance."""
         return self._settings.alone or not isinstance(failure.error, FencedError)
 

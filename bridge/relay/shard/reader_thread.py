@@ -3,14 +3,11 @@
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
-from typing import Generic, TypeVar
 
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["ReaderThread"]
 
-E = TypeVar("E")
-O = TypeVar("O")  # noqa: E741 - outcome
 
 STOP_TIMEOUT_MS = 3_000.0
 """How long to wait for a running effect to end, before and again after interrupting it."""
@@ -19,7 +16,7 @@ _IDLE_MS = 60_000.0
 """The time-out of one wait for an effect; the wait is simply repeated."""
 
 
-class ReaderThread(Generic[E, O]):
+class ReaderThread[E, O]:
     """Performs effects on its own thread, so that a silent database cannot block shutdown.
 
     Args:

@@ -4,16 +4,14 @@ import queue
 import threading
 import time
 from collections.abc import Callable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from bridge.clock import wall_clock_ms
 
 __all__ = ["Inbox", "Runtime", "Task", "ThreadRuntime"]
 
-T = TypeVar("T")
 
-
-class Inbox(Protocol[T]):
+class Inbox[T](Protocol):
     """A FIFO queue with any number of producers and one consumer."""
 
     def put(self, item: T, /) -> None:

@@ -84,7 +84,7 @@ class ListedAppend(NamedTuple):
     size: int
 
     @classmethod
-    def of(cls, key: str, size: int) -> "ListedAppend | None":
+    def of(cls, key: str, size: int) -> ListedAppend | None:
         """Parse a key, or return None. A corrupt append counts as one event, so it is read."""
         found = _APPEND_KEY.fullmatch(key)
         if found is None:
@@ -107,7 +107,7 @@ class IndexEntry(NamedTuple):
     last: int
 
     @classmethod
-    def of(cls, key: str, size: int) -> "IndexEntry | None":
+    def of(cls, key: str, size: int) -> IndexEntry | None:
         """Parse a key, or return None if the object is not an index entry."""
         found = None if size else _INDEX_KEY.fullmatch(key)
         return None if found is None else cls(int(found[1] + found[2]), found[3], int(found[4]))

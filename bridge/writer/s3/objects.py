@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
@@ -25,8 +25,6 @@ _PREFIX_MAX = 200
 """It is part of the name of a lifecycle rule, which has at most 255 characters."""
 
 _log = get_logger("bridge.s3")
-
-T = TypeVar("T")
 
 
 class StoredObject(NamedTuple):
@@ -104,7 +102,7 @@ class JournalObjects:
                 if not listed["Key"].endswith("/"):  # a folder placeholder of a console or server
                     yield listed["Key"].removeprefix(self.root), listed["Size"]
 
-    def listed(
+    def listed[T](
         self, read: Callable[[str, int], T | None], folder: str, after: str, at_once: int
     ) -> Iterator[T]:
         """Yield the keys as parsed by `read`, and log those for which it returns None."""

@@ -1,7 +1,6 @@
 """A test harness that replaces the driver: it feeds outcomes to a machine one by one."""
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
@@ -55,10 +54,9 @@ __all__ = [
 TOPIC = TopicIdentity("shop.a", "id of shop.a", 6)
 DEAD_LETTERS = TopicIdentity("shop--orders--dlq", "id of the dead letters", 6)
 HOPELESS = "it cannot even be a dead letter"
-E = TypeVar("E")
 
 
-def row(number: int, pid: str = "e", nr: int | None = None, problem: str | None = None) -> "Row":
+def row(number: int, pid: str = "e", nr: int | None = None, problem: str | None = None) -> Row:
     """Return the row with sort key `number`; its event is `pid`/`nr`, by default `number`."""
     nr = number if nr is None else nr
     records = () if problem else (f"{pid}/{nr}",)
@@ -66,7 +64,7 @@ def row(number: int, pid: str = "e", nr: int | None = None, problem: str | None 
 
 
 def page(
-    *rows: "Row", end: int | None = None, drained: bool = False, batch_bytes: int = 1000
+    *rows: Row, end: int | None = None, drained: bool = False, batch_bytes: int = 1000
 ) -> PageRead[str]:
     """Return a page that ends at `end`, by default after the last row."""
     end = rows[-1].place[0] if end is None else end  # type: ignore[assignment]
@@ -107,16 +105,16 @@ def published(effect: Publish[str], now_ms: float, steps: int | None = None) -> 
 class _Encoder:
     """Encodes late, parked and released rows as readable strings."""
 
-    def mark_late(self, row: "Row") -> "Row":
+    def mark_late(self, row: Row) -> Row:
         return row._replace(records=tuple(f"{x} late" for x in row.records))
 
-    def park(self, row: "Row", change: ParkingChange) -> "Row":  # noqa: ARG002
+    def park(self, row: Row, change: ParkingChange) -> Row:  # noqa: ARG002
         if row.problem == HOPELESS:
             return row
         letters = (f"dlq {row.persistence_id}/{row.sequence_nr}",)
         return row._replace(records=letters if row.records or row.problem else (), problem=None)
 
-    def release(self, row: "Row | None", change: ParkingChange) -> "Row":
+    def release(self, row: Row | None, change: ParkingChange) -> Row:
         if row is None:
             row = EncodedRow(change.persistence_id, 0, (0,), (), 1, (), None)
         if change.discarded is not None:
@@ -153,7 +151,7 @@ class Harness:
             self.now,
         )
 
-    def expect(self, kind: type[E]) -> E:
+    def expect[E](self, kind: type[E]) -> E:
         """Return the next effect, which must be of this kind.
 
         Before a transaction the machine may start a prefetch, which is kept for the next call.
@@ -217,7 +215,7 @@ class Harness:
         recent: Sequence[RowKey] = (),
         parked: Sequence[ParkedEntity] = (),
         lost: Mapping[str, int] | None = None,
-    ) -> "Harness":
+    ) -> Harness:
         """Run the startup until the claim is committed."""
         self.load_cursor(cursor, parked, lost)
         position = 0 if cursor is None else cursor.rows

@@ -58,7 +58,7 @@ class MemoryDatabase:
         self._log: list[_Ended] = []
         self._flushed = 0
 
-    def begin(self) -> "MemoryTransaction":
+    def begin(self) -> MemoryTransaction:
         """Start a transaction; it gets its id with its first write."""
         return MemoryTransaction(self, self.lives)
 

@@ -50,7 +50,7 @@ class _Outcome(Enum):
 class _Transaction:
     began_ms: float
     outcome: _Outcome = _Outcome.OPEN
-    touched: list["_Partition"] = field(default_factory=list)
+    touched: list[_Partition] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ class _Partition:
 
     log: list[tuple[_Transaction | None, StoredRecord | None]] = field(default_factory=list)
     has_leader: bool = True
-    undecided: list[tuple["_Owner", _Transaction]] = field(default_factory=list)
+    undecided: list[tuple[_Owner, _Transaction]] = field(default_factory=list)
 
     @property
     def stable(self) -> int:
@@ -95,7 +95,7 @@ class _Partition:
         self.log.append((transaction, stored))
         return stored.offset
 
-    def mark(self, owner: "_Owner", outcome: _Outcome) -> None:
+    def mark(self, owner: _Owner, outcome: _Outcome) -> None:
         """Write a transaction marker. It also decides the owner's transactions without one."""
         for producer, transaction in self.undecided:
             if producer is owner:
@@ -103,7 +103,7 @@ class _Partition:
         self.undecided = [entry for entry in self.undecided if entry[0] is not owner]
         self.log.append((None, None))  # the marker takes an offset, too
 
-    def leave_open(self, owner: "_Owner", ended: _Transaction) -> None:
+    def leave_open(self, owner: _Owner, ended: _Transaction) -> None:
         """Leave the transaction open here: there is no leader to write its marker, and no retry."""
         left = _Transaction(ended.began_ms)
         self.undecided.append((owner, left))

@@ -23,7 +23,7 @@ Writer = Callable[..., str]
 
 
 def emmett() -> Writer:
-    node = _program("node", CondaPackage("nodejs", "20"))
+    node = _program("node", CondaPackage("nodejs", "26"))
     npm = Path(node).with_name("npm")
     folder = _built("emmett", [node, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund"])
     return lambda *arguments: _run(node, folder / "writer.mjs", *arguments)
@@ -39,7 +39,7 @@ def django() -> Writer:
 
 
 def watermill() -> Writer:
-    go = _program("go", CondaPackage("go-nocgo", "1.25"))
+    go = _program("go", CondaPackage("go-nocgo", "1"))  # it fetches the release that go.mod names
     folder = _built("watermill", [go, "build", "-mod=mod", "-o", "writer", "."])
     return lambda *arguments: _run(folder / "writer", *arguments)
 
@@ -47,11 +47,10 @@ def watermill() -> Writer:
 def java(jars: str, main: str, *properties: str) -> Writer:
     """Return the writer with this main class; `jars` names a pom in `tests/services`."""
     libs = f"{ServerJars(jars).folder()}/*"
-    javac = _program("javac", CondaPackage("openjdk", "21"))
     folder = _built(
-        main, [javac, "-parameters", "-proc:none", "-cp", libs, "-d", ".", f"{main}.java"]
+        main, ["javac", "-parameters", "-proc:none", "-cp", libs, "-d", ".", f"{main}.java"]
     )
-    command = [Path(javac).with_name("java"), "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{libs}"]
+    command = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{libs}"]
     command += [f"-D{setting}" for setting in properties]
     return lambda url, *numbers: _run(*command, f"shop.{main}", _jdbc_url(url), *numbers)
 

@@ -56,7 +56,7 @@ class Event:
     def has_row(self) -> bool:
         return not (self.is_deleted or self.is_cleaned)
 
-    def is_listed_before(self, later: "Event") -> bool:
+    def is_listed_before(self, later: Event) -> bool:
         """Return whether the table's ids or times put this event before a later one."""
         if isinstance(self.id, int):
             return True

@@ -53,7 +53,7 @@ class _ScriptedConsumer:
     now_s: float = 0.0
     closed: bool = False
 
-    def created(self, _client: object, properties: dict[str, Any]) -> "_ScriptedConsumer":
+    def created(self, _client: object, properties: dict[str, Any]) -> _ScriptedConsumer:
         self.properties = properties
         return self
 

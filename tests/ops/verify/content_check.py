@@ -29,7 +29,7 @@ def _differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple
         try:
             key, _, headers, _ = HeaderFactory("").envelope(row)
             encoded = {name: v if isinstance(v, bytes) else v.encode() for name, v in headers}
-        except (ReservedHeaderError, UnicodeEncodeError):
+        except ReservedHeaderError, UnicodeEncodeError:
             continue
         content = events[key, row.sequence_nr].content
         parts: tuple[str, ...] = ("unknown",)

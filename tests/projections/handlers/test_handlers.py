@@ -437,7 +437,7 @@ def test_an_autocommit_engine_is_refused(model: Model) -> None:
     ]
     if "asyncpg" not in url.drivername:  # it has no such option
         engines.append(create_async_engine(url, poolclass=NullPool, connect_args=switch))
-    if "sqlite" in url.drivername and sys.version_info >= (3, 12):
+    if "sqlite" in url.drivername:
         flag = {"autocommit": True}
         engines.append(create_async_engine(url, poolclass=NullPool, connect_args=flag))
     for engine in engines:

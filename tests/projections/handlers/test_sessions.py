@@ -45,7 +45,7 @@ async def adds(event, tx: AsyncSession):
     tx.add_all(_rows(event))
 
 
-def adds_plainly(event, tx: "Session"):
+def adds_plainly(event, tx: Session):
     tx.add_all(_rows(event))
 
 

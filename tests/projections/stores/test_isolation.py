@@ -53,7 +53,7 @@ def _race(handler, stores, numbers=ALL, **options):
 
     async def both():
         async with opened(stores[0]), opened(stores[1]):
-            await asyncio.gather(*map(work, (0, 1), stores))
+            await asyncio.gather(*map(work, (0, 1), stores, strict=True))
 
     asyncio.run(both())
 

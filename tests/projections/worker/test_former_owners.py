@@ -81,7 +81,7 @@ def test_the_successor_waits_for_the_last_call_of_the_former_owner(kind, request
     async def prompt(event):
         calls.append(("successor", event.sequence_nr))
 
-    former, successor = map(new_applier, map(_projection, (slow, prompt), stores))
+    former, successor = map(new_applier, map(_projection, (slow, prompt), stores, strict=True))
 
     async def take_over():
         claim = await stores[1].claim(_KEY, "id", 0)
@@ -132,7 +132,9 @@ def test_a_former_owner_whose_session_was_ended_starts_no_call_after_its_success
     async def work(proxy):
         proxied = server.set(host="127.0.0.1", port=proxy.port)
         async with asyncio.timeout(60), SqlStore(proxied) as old, SqlStore(url) as new:
-            former, successor = map(new_applier, map(_projection, (slow, prompt), (old, new)))
+            former, successor = map(
+                new_applier, map(_projection, (slow, prompt), (old, new), strict=True)
+            )
             applying = asyncio.create_task(former.apply(await old.claim(_KEY, "id", 0), _RECORDS))
             await inside.wait()
             if link == "silent":

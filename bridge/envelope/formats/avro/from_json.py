@@ -86,7 +86,7 @@ class JsonConverter:
             return partial(not_a_number, convert)
         return convert
 
-    def _record(self, avro_type: AvroType) -> "_Record":
+    def _record(self, avro_type: AvroType) -> _Record:
         record = self._records[avro_type] = _Record(
             avro_type
         )  # before its fields, which may refer to it
@@ -97,7 +97,7 @@ class JsonConverter:
                     record.defaults[field.name] = self._default(field.type, _default_of(field))
                 except LimitError:
                     raise
-                except (ValueError, TypeError, AttributeError, LookupError, OverflowError):
+                except ValueError, TypeError, AttributeError, LookupError, OverflowError:
                     record.unreadable_defaults.add(field.name)
         return record
 

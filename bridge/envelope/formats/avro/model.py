@@ -25,7 +25,7 @@ class Field(NamedTuple):
     """A field of a record, with its attributes as they are written."""
 
     name: str
-    type: "AvroType"
+    type: AvroType
     attributes: dict[str, Any]
 
 
@@ -45,7 +45,7 @@ class AvroType:
     name: str
     serial: int
     attributes: dict[str, Any] = field(default_factory=dict)
-    parts: list["AvroType"] = field(default_factory=list)
+    parts: list[AvroType] = field(default_factory=list)
     fields: list[Field] = field(default_factory=list)
 
     @cached_property
@@ -54,7 +54,7 @@ class AvroType:
         return logical_type(self.kind, self.attributes)
 
     @property
-    def choices(self) -> list["AvroType"]:
+    def choices(self) -> list[AvroType]:
         """A union's branches except null."""
         return [part for part in self.parts if part.kind != "null"]
 

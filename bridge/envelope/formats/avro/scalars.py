@@ -60,11 +60,11 @@ class MismatchError(ValueError):
     path = ""
 
     @classmethod
-    def of_type(cls, value: object, expected: str) -> "MismatchError":
+    def of_type(cls, value: object, expected: str) -> MismatchError:
         """Return the error for a value of the wrong JSON type."""
         return cls(f"is {_JSON_TYPES[type(value)]}, not {expected}")
 
-    def within(self, step: str) -> "MismatchError":
+    def within(self, step: str) -> MismatchError:
         """Prepend a step to the path, and return the error."""
         self.path = step + self.path
         return self

@@ -92,7 +92,7 @@ class TimeType:
             return parse(value)
         except MismatchError:
             raise
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise MismatchError(f"{problem} for a {self._logical}") from None
 
     def _of_decimal(self, value: Decimal) -> int | Fraction:

@@ -74,7 +74,7 @@ class SkippedEntries:
         self._last: tuple[GtidState, str] | None = None
 
     @classmethod
-    def stored(cls, session: MysqlSession, table: MysqlTable) -> "SkippedEntries":
+    def stored(cls, session: MysqlSession, table: MysqlTable) -> SkippedEntries:
         """Return those that `bridge init` has found. With other columns, others are unreadable."""
         text = read_state(session, *table.reader).get(SKIPPED) if table.reader else None
         until, names = json.loads(text) if text else ("", None)

@@ -13,7 +13,7 @@ Readers never delay it: neither a long query nor a session that waits in GET_LOC
 
 import re
 from collections.abc import Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bridge.journals.mysql.db.open_transactions import TransactionList
 from bridge.journals.mysql.db.session import MysqlSession
@@ -29,8 +29,6 @@ _BUSY = "Busy"
 
 _READS = re.compile(r"(?:\s|\(|/\*.*?\*/)*(?:SELECT|DO)\b", re.IGNORECASE | re.DOTALL)
 """Statements that allocate no id. An INSERT in a function that they call is listed by itself."""
-
-T = TypeVar("T")
 
 
 class _Process(NamedTuple):
@@ -49,7 +47,7 @@ class _Statement(NamedTuple):
     text: str | None
     seconds: int
 
-    def may_be(self, earlier: "_Statement") -> bool:
+    def may_be(self, earlier: _Statement) -> bool:
         """Return whether this may still be the statement that was seen earlier."""
         # A lower age means that the session is running the same text again.
         same_text = None in (self.text, earlier.text) or self.text == earlier.text
@@ -131,6 +129,6 @@ def _running(session: MysqlSession) -> Mapping[int, _Statement]:
     }
 
 
-def _remaining(before: frozenset[T] | None, now: frozenset[T]) -> frozenset[T]:
+def _remaining[T](before: frozenset[T] | None, now: frozenset[T]) -> frozenset[T]:
     """Return the members of `before` that are still present; at the first call, all of `now`."""
     return now if before is None else before & now

@@ -132,9 +132,18 @@ def _inline_columns(found: Sequence[RawRow], inline: int) -> list[Sequence[Any]]
         if at == METADATA and b"{}" in texts:
             texts[b"{}"] = None
         if any(texts):
-            text_bytes = list(map(add, text_bytes, [len(data or b"") for data in raw[at]]))
+            text_bytes = list(
+                map(add, text_bytes, [len(data or b"") for data in raw[at]], strict=True)
+            )
         raw[at] = list(map(texts.get, raw[at]))
     if max(raw[SIZE]) > inline or max(text_bytes) > inline:
         return None
-    raw[SIZE] = list(map(add, map(add, raw[SIZE], text_bytes), map(len, raw[PERSISTENCE_ID])))
+    raw[SIZE] = list(
+        map(
+            add,
+            map(add, raw[SIZE], text_bytes, strict=True),
+            map(len, raw[PERSISTENCE_ID]),
+            strict=True,
+        )
+    )
     return raw

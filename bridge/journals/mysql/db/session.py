@@ -178,7 +178,7 @@ class MysqlSession:
             self.close()
             raise
 
-    def __enter__(self) -> "MysqlSession":
+    def __enter__(self) -> MysqlSession:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -3,7 +3,6 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.mysql.db.session import MysqlSession
@@ -16,7 +15,6 @@ from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER, requir
 
 __all__ = ["OutboxWatch"]
 
-T = TypeVar("T")
 
 IDLE_PERIOD_S = 1.0
 """Pause between two checks while no rows arrive."""
@@ -86,7 +84,7 @@ class OutboxWatch:
         return found
 
 
-def _unless_refused(query: Callable[[T], object], argument: T) -> object:
+def _unless_refused[T](query: Callable[[T], object], argument: T) -> object:
     """Return None if an object or a privilege is missing; the inspection names it."""
     with suppress(SetupError):
         return query(argument)

@@ -85,7 +85,7 @@ def _limited(session: MysqlSession, limit: str, seconds: str) -> Iterator[None]:
 def _done(session: MysqlSession, text: str) -> bool:
     try:
         session.rows(text)
-    except (LockWaitError, DeadlockError):
+    except LockWaitError, DeadlockError:
         return False
     return True
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from psycopg.rows import class_row, scalar_row
@@ -35,8 +35,6 @@ __all__ = [
 ]
 
 Connection = psycopg.Connection[Any]
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -196,11 +194,11 @@ def relation_oids(conn: Connection, schema: str, names: Sequence[str]) -> list[i
         return cursor.fetchall()
 
 
-def query(conn: Connection, kind: type[T], statement: str, **parameters: object) -> list[T]:
+def query[T](conn: Connection, kind: type[T], statement: str, **parameters: object) -> list[T]:
     """Return the rows of a statement of `catalog.sql` as instances of `kind`."""
     with conn.cursor(row_factory=class_row(kind)) as cursor:
         return cursor.execute(load("catalog")[statement], parameters).fetchall()
 
 
-def _one(conn: Connection, kind: type[T], statement: str, **parameters: object) -> T | None:
+def _one[T](conn: Connection, kind: type[T], statement: str, **parameters: object) -> T | None:
     return next(iter(query(conn, kind, statement, **parameters)), None)

@@ -41,13 +41,13 @@ class Marker(NamedTuple):
     commits: int
 
     @classmethod
-    def parse(cls, text: str | None) -> "Marker | None":
+    def parse(cls, text: str | None) -> Marker | None:
         """Return the marker in a `JournalIdentity.log`; None if that is an LSN, or missing."""
         parts = (text or "").split("_")
         return cls(*map(int, parts)) if len(parts) == len(cls._fields) else None
 
     @classmethod
-    def first(cls, shard: int, stored: Mapping[str, str]) -> "Marker":
+    def first(cls, shard: int, stored: Mapping[str, str]) -> Marker:
         """Return the first marker of the session that follows the stored ones."""
         markers = filter(None, map(cls.parse, stored.values()))
         last = max((marker.session for marker in markers if marker.shard == shard), default=0)

@@ -92,7 +92,7 @@ class ReadQueries:
         }
         self._window_texts: dict[tuple[str, bool], str] = {}
 
-    def on(self, conn: Connection[Any]) -> "ReadQueries":
+    def on(self, conn: Connection[Any]) -> ReadQueries:
         """Return the same statements for the encoding of this connection's database."""
         codec = client_codec(conn)
         if codec == self._codec:

@@ -160,7 +160,7 @@ class JournalTable:
         return tuple(member for group in self.groups for member in group.tables)
 
     @property
-    def by_group(self) -> tuple["JournalTable", ...]:
+    def by_group(self) -> tuple[JournalTable, ...]:
         """The journal in parts whose columns each have one type."""
         return tuple(replace(self, groups=(group,)) for group in self.groups) or (self,)
 

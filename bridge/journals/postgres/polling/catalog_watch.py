@@ -1,7 +1,7 @@
 """Detect catalog changes that could hide rows, before a page moves the cursor past them."""
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from psycopg import sql
 
@@ -14,7 +14,6 @@ from bridge.journals.postgres.setup.install_step import Names
 
 __all__ = ["Capture", "CatalogWatch"]
 
-T = TypeVar("T")
 
 _ATTEMPTS = 10
 """Attempts while the catalog keeps changing; after that the relay backs off and reconnects."""
@@ -47,7 +46,7 @@ class CatalogWatch:
         self._inspect()
         self._origin = self._read_origin()
 
-    def guarded(self, read: Callable[[], T]) -> T:
+    def guarded[T](self, read: Callable[[], T]) -> T:
         """Return a result of `read` during which nothing changed; it may be called again.
 
         Raises:

@@ -67,7 +67,7 @@ def _transaction(
         try:
             for statement in step.statements:
                 conn.execute(statement.encode())
-        except (errors.LockNotAvailable, errors.QueryCanceled, errors.DeadlockDetected):
+        except errors.LockNotAvailable, errors.QueryCanceled, errors.DeadlockDetected:
             conn.rollback()
             oids = relation_oids(conn, table.schema, [table.table])
             oids += relation_oids(conn, table.home, [table.read_table, STATE_TABLE])

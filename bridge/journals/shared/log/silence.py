@@ -27,7 +27,7 @@ UNREADY_S = 5.0
 
 _Awaited = Literal["its log", "responses"]
 
-_of_relays: Final[dict[tuple[tuple[str, str], int, _Awaited], "LogSilence"]] = {}
+_of_relays: Final[dict[tuple[tuple[str, str], int, _Awaited], LogSilence]] = {}
 """By app and journal, and shard. They outlive the readers, which are replaced after a failure."""
 _Selector = getattr(selectors, "PollSelector", selectors.DefaultSelector)
 """`select` fails for descriptors above 1,023, and `epoll` takes more system calls."""

@@ -15,11 +15,11 @@ renewed again, which happens only after a re-anchoring or a reset of the topics.
 import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import ClassVar, Generic
+from typing import ClassVar
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import BridgeError, OperatorError, UnavailableError
-from bridge.journals.ports.state import Conn, KnowsUse, ReplicatedTable, StateTable
+from bridge.journals.ports.state import KnowsUse, ReplicatedTable, StateTable
 
 __all__ = [
     "AFTER_FLUSH",
@@ -118,7 +118,7 @@ def new_token() -> str:
 
 
 @dataclass(frozen=True)
-class Witness(Generic[Conn]):
+class Witness[Conn]:
     """Checks a database's identity against a cursor, and renews the witness of one shard."""
 
     table: StateTable[Conn]

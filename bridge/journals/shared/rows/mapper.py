@@ -329,7 +329,7 @@ def manifest(payload: bytes | None) -> str | None:
         return None
     try:
         event = json.loads(payload)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None  # the payload is published unchanged, with an unknown type
     if not isinstance(event, dict):
         return None

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from enum import Flag, auto
 from itertools import filterfalse, repeat
 from operator import add
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits
 from bridge.core.model.numbering import numbered_places
@@ -65,7 +65,6 @@ _MILLISECOND = timedelta(milliseconds=1)
 _ESCAPED = 6
 """JSON has at most so many bytes for one of a string. Limits apply to tags and headers as JSON."""
 
-_T = TypeVar("_T")
 _Texts = Sequence[str | None]
 _Tags = tuple[str, ...]
 
@@ -134,9 +133,9 @@ class _Page:
             return list(map(bytes.decode, values))
         return [None if value is None else value.decode() for value in values]
 
-    def parsed(
-        self, name: str, types: PlainType, parse: Callable[[str], tuple[_T, ...]]
-    ) -> list[tuple[_T, ...]]:
+    def parsed[T](
+        self, name: str, types: PlainType, parse: Callable[[str], tuple[T, ...]]
+    ) -> list[tuple[T, ...]]:
         """Parse each distinct value once; NULL and the empty string hold nothing."""
         values = self.printed(name, types)
         found = {value: parse(value.decode()) if value else () for value in set(values)}
@@ -231,7 +230,7 @@ class PlainRows:
                 absent = (None,) if is_placed else (None, "")
                 pairs = zip(own, texts, strict=True)
                 own = (() if text in absent else pair for pair, text in pairs)
-            found = list(map(add, found, own))
+            found = list(map(add, found, own, strict=True))
         return found
 
 

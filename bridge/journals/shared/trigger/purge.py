@@ -5,14 +5,14 @@ from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bridge.clock import wall_clock_ms
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.rows import RowKey
 from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
-from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.lazy_connection import Closeable, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.trigger.purged_keys import DIGESTS, CopyDigest, appended, keys_in
@@ -37,11 +37,8 @@ FORGET_ROWS = 50_000
 SMALL_TABLE = 10_000
 """A journal with more rows is compared with the keys only if it has fewer rows than keys."""
 
-Released = TypeVar("Released")
-Key = TypeVar("Key")
 
-
-class SqlOutbox(LazyConnection[Handle]):
+class SqlOutbox[Handle: Closeable](LazyConnection[Handle]):
     """The checkpoint handling of the `Outbox` port; a subclass deletes the rows.
 
     Args:
@@ -142,7 +139,7 @@ class SqlOutbox(LazyConnection[Handle]):
 
 
 @dataclass
-class PurgeScan(Generic[Released, Key]):
+class PurgeScan[Released, Key]:
     """A scan of the outbox, from its oldest row to the newest one that can be deleted.
 
     Attributes:
@@ -157,7 +154,7 @@ class PurgeScan(Generic[Released, Key]):
     after: Key
 
 
-class ScanningOutbox(SqlOutbox[Handle], Generic[Handle, Released, Key]):
+class ScanningOutbox[Handle: Closeable, Released, Key](SqlOutbox[Handle]):
     """An outbox in which rows can become visible below a sort key that a scan has passed."""
 
     _beginning: Key

@@ -89,7 +89,7 @@ def _time_ms(headers: Mapping[str, bytes | None]) -> int | None:
         if text := headers.get("ce_time"):
             return _iso_time_ms(text)
         time_ms = int(headers.get("bridge_timestamp_ms") or b"")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return time_ms if time_ms in _INT64 else None
 

@@ -150,9 +150,11 @@ def _batch(fields: list[bytes], times: list[int], compression: Compression | Non
         times = [now_ms if time_ms == SEND_TIME else time_ms for time_ms in times]
     count, encoded = len(fields), VARINTS.__getitem__
     time_deltas = map(encoded, map(sub, times, repeat(times[0])))
-    deltas = list(map(add, time_deltas, map(encoded, range(count))))
+    deltas = list(map(add, time_deltas, map(encoded, range(count)), strict=True))
     parts = [b""] * (3 * count)
-    parts[0::3] = map(_LENGTHS.__getitem__, map(add, map(len, deltas), map(len, fields)))
+    parts[0::3] = map(
+        _LENGTHS.__getitem__, map(add, map(len, deltas), map(len, fields), strict=True)
+    )
     parts[1::3], parts[2::3] = deltas, fields
     records, attributes = b"".join(parts), _TRANSACTIONAL
     # Sizes were checked without compression, which can also enlarge.

@@ -6,7 +6,7 @@ import ssl
 import time
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from aiokafka import errors
 from aiokafka.conn import AIOKafkaConnection
@@ -22,7 +22,6 @@ from bridge.kafka.client.throttling import Throttling
 
 __all__ = ["COORDINATOR", "Address", "Connections", "NotSentError", "RotatingLoop", "rotated"]
 
-T = TypeVar("T")
 
 COORDINATOR = -1
 """The number of a broker's connection for transaction requests, which no quota on records mutes."""
@@ -69,7 +68,7 @@ class NotSentError(Exception):
     """No connection could be made, so the broker has not seen the request."""
 
 
-def rotated(items: Iterable[T], turn: int) -> list[T]:
+def rotated[T](items: Iterable[T], turn: int) -> list[T]:
     """Return the distinct items in a fixed order, which starts one item later with each turn."""
     ordered = sorted(set(items), key=str)
     first = turn % max(1, len(ordered))

@@ -5,7 +5,7 @@ import random
 from collections.abc import Coroutine, Iterable, Set
 from contextlib import suppress
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException
 
@@ -24,7 +24,6 @@ from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublish
 
 __all__ = ["BulkPublisher"]
 
-T = TypeVar("T")
 
 _FIRST_TURNS = 1_000_000
 
@@ -123,12 +122,12 @@ class BulkPublisher(TransactionalPublisher):
         self.close()
         return failure
 
-    def _new_session(self) -> "_Session":
+    def _new_session(self) -> _Session:
         turn = next(self._turns)
         producer = TransactionalProducer(self._settings, self._id, turn, self._throttling)
         return _Session(producer, turn)
 
-    def _live(self) -> "_Session":
+    def _live(self) -> _Session:
         if self._session is None:
             raise RuntimeError("the publisher is not open")
         return self._session
@@ -161,7 +160,7 @@ class _Session:
         described = partitions & producer.replicas.keys()
         return undelivered_error(records, described, producer.replicas, cause)
 
-    def run(
+    def run[T](
         self,
         call: Coroutine[Any, Any, T],
         limit_s: float,

@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from hashlib import sha256
-from typing import Any, ClassVar, Final, NamedTuple, TypeVar
+from typing import Any, ClassVar, Final, NamedTuple
 
 from sqlalchemy import Dialect, Executable, Table, select
 from sqlalchemy.ext.asyncio import AsyncConnection
@@ -24,7 +24,6 @@ __all__ = [
     "chunks",
 ]
 
-T = TypeVar("T")
 
 HEAD, LATE, WAITING, ELSEWHERE = range(4)
 """The kinds of rows that `StoreDialect.look_up` returns."""
@@ -177,6 +176,6 @@ class StoreDialect(ABC):
         return " UNION ALL ".join(queries)
 
 
-def chunks(rows: Sequence[T]) -> Iterator[Sequence[T]]:
+def chunks[T](rows: Sequence[T]) -> Iterator[Sequence[T]]:
     """Split rows into the parts that fit into one statement."""
     return (rows[at : at + _ROWS_PER_STATEMENT] for at in range(0, len(rows), _ROWS_PER_STATEMENT))

@@ -76,7 +76,7 @@ class SqliteStoreDialect(StoreDialect):
 
     @staticmethod
     def ignores_rollback(connection: Connection) -> bool:
-        """Detect `autocommit=True` of Python 3.12 by its effect; aiosqlite hides the attribute."""
+        """Detect sqlite3's `autocommit=True` by its effect; aiosqlite hides the attribute."""
         with closing(connection.connection.cursor()) as cursor:
             cursor.execute("SAVEPOINT bridge_probe")
             connection.connection.rollback()

@@ -5,7 +5,6 @@ of the database's time stays the same, however large the table is.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import TypeVar
 
 from bridge.relay.shard.runtime import Runtime
 
@@ -41,8 +40,6 @@ _SCAN_PAUSE = 10
 
 _SEARCH_PAUSE = 100
 """The same for a search of all bundles."""
-
-T = TypeVar("T")
 
 
 class CleanUpSchedule:
@@ -105,7 +102,7 @@ class CleanUpSchedule:
 
     # --- between statements ------------------------------------------------------------------
 
-    def batches(self, items: Sequence[T]) -> Iterator[Sequence[T]]:
+    def batches[T](self, items: Sequence[T]) -> Iterator[Sequence[T]]:
         """Yield the items of each transaction, and leave a fifth of the time to others."""
         for first in range(0, len(items), BATCH_ROWS):
             self.give_way()

@@ -36,7 +36,7 @@ class Unsettled:
     blocked: dict[PartitionId, int] = field(default_factory=dict)
     truncated: set[PartitionId] = field(default_factory=set)
 
-    def __or__(self, other: "Unsettled") -> "Unsettled":
+    def __or__(self, other: Unsettled) -> Unsettled:
         hanging, blocked = self.hanging | other.hanging, self.blocked | other.blocked
         return Unsettled(hanging, blocked, self.truncated | other.truncated)
 

@@ -1,6 +1,6 @@
 module writer
 
-go 1.25
+go 1.27
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3

@@ -61,7 +61,7 @@ def test_rows_of_a_dump_are_published_once_and_not_when_their_ids_come_up(
     assert read == [1, 2, 3]
 
 
-def _set_ids(conn: "psycopg.Connection[tuple[object, ...]]", table: JournalTable, to: str) -> None:
+def _set_ids(conn: psycopg.Connection[tuple[object, ...]], table: JournalTable, to: str) -> None:
     name, column = table.read_table, table.txid_column
     with conn.transaction():
         conn.execute("SET LOCAL bridge.renumbering = 'on'")

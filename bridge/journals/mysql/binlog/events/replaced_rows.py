@@ -66,7 +66,7 @@ class ReplacedRows:
                 body = inflated = InflatedBody(body.read, end - body.tell())
                 end = inflated.end
             rows = _rows_with_new_id(body, end, before, after)
-        except (ValueError, LookupError, zlib.error):
+        except ValueError, LookupError, zlib.error:
             return None
         if not rows:
             return None

@@ -95,7 +95,7 @@ LoggedRow = BinlogRow | RowValues
 # This runs for every event, and a named tuple's own constructor is twice as slow.
 _new_values: Callable[[tuple[object, ...]], RowValues] = partial(tuple.__new__, RowValues)
 
-_Renames = Callable[[], Generator[Mapping[str, str], None, None]]
+_Renames = Callable[[], Generator[Mapping[str, str]]]
 
 
 def copied_columns(layout: Layout) -> tuple[str, ...] | None:

@@ -95,7 +95,7 @@ class BinlogEventReader:
         self._large: _LargePacket | None = None
         self._checksum_bytes = 0
         self._post_headers = b""
-        self._unpacked: Generator[BinlogEvent, None, None] | None = None
+        self._unpacked: Generator[BinlogEvent] | None = None
 
     def next(self) -> BinlogEvent:
         """Wait for the next event. A compressed transaction is replaced by its events."""
@@ -114,7 +114,7 @@ class BinlogEventReader:
         if self._unpacked is not None:
             self._unpacked.close()
 
-    def _events_in(self, file: BinaryIO) -> Generator[BinlogEvent, None, None]:
+    def _events_in(self, file: BinaryIO) -> Generator[BinlogEvent]:
         """Yield the events of a decompressed transaction, which have no checksums."""
         with file:
             while header := file.read(_INNER_HEADER.size):
@@ -162,7 +162,7 @@ def _decompressed(event: BinlogEvent) -> BinaryIO | None:
     try:
         algorithm, size = (packed_integer(BytesIO(fields[key])) for key in (_ALGORITHM, _FULL_SIZE))
         return unzstd(body.read, event.end - body.tell(), size) if algorithm == _ZSTD else None
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None
 
 

@@ -69,7 +69,7 @@ class BinlogInstaller(MysqlInstaller):
             try:
                 require_same_log(session, self._relay, self._table.table)
                 return not began.covers(oldest_retained(session))
-            except (OperatorError, SetupError):  # `install` handles or reports the cause
+            except OperatorError, SetupError:  # `install` handles or reports the cause
                 return False
 
     def replace_start_if_purged(self, position: Position | None) -> None:

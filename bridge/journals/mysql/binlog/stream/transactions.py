@@ -178,7 +178,7 @@ class Transactions:
         """After the end of a transaction, wait for the next; see `BinlogStream.arrives`."""
         return self._stream is not None and self._stream.arrives(until_s, wakeup)
 
-    def later_renames(self) -> Generator[Mapping[str, str], None, None]:
+    def later_renames(self) -> Generator[Mapping[str, str]]:
         """Yield the new column names of each ALTER TABLE after the rows that are being decoded."""
         for outcome in self._scan(self._decoding, self._log.end()):
             if outcome.end.renamed:

@@ -103,7 +103,7 @@ class WalSeal:
                     numbers = {
                         _fingerprint(cursor): last_number(end_of(cursor)) for cursor in cursors
                     }
-                except (OperatorError, SetupError):
+                except OperatorError, SetupError:
                     guard.lift()
                     raise
                 _, slot = require_slot(database.conn, self._table)

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import Position, WalPosition
@@ -27,8 +26,6 @@ __all__ = ["pending_digests", "pending_rows"]
 _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 _WHOLE_VALUES = replace(_BLOCK, event=EventLimits(payload_bytes=2**32, metadata_bytes=2**32))
 _ASK_CHECK = "run `bridge check --connect`, which names the cause and the remedy"
-
-T = TypeVar("T")
 
 
 def pending_rows(
@@ -54,7 +51,7 @@ def pending_digests(
     return _pending(url, "bridge install", table, position, digests, _WHOLE_VALUES, before)
 
 
-def _pending(
+def _pending[T](
     url: str,
     label: str,
     table: JournalTable,

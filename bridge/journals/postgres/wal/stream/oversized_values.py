@@ -72,6 +72,6 @@ class TableLookup:
         params = {"id": self._id, "digest": digest, "fetches": fetches}
         try:
             found = self._conn.execute(statement.encode(), params, binary=True).fetchone()
-        except (DataError, ProgrammingError):  # a table or column was changed, or may not be read
+        except DataError, ProgrammingError:  # a table or column was changed, or may not be read
             return None
         return None if found is None else bytes(found[0])
