@@ -121,6 +121,23 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report():
+    return _skipped_without_cassandra((yield))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    return _skipped_without_cassandra((yield))
+
+
+def _skipped_without_cassandra(report):
+    """On Python 3.15, skip what imports cassandra-driver, which has no wheels for it."""
+    if sys.version_info >= (3, 15) and "No module named 'cassandra'" in report.longreprtext:
+        report.outcome, report.longrepr = "skipped", (report.nodeid, 1, "needs cassandra-driver")
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Keep the garbage collector off the modules and tests, which live until the end."""
     gc.disable()

@@ -171,10 +171,10 @@ def resolve_cassandra(disposable: bool = False) -> Choice[CassandraFactory]:
     missing = CASSANDRA_JARS.tools_missing()
     if missing:
         raise ServiceMissingError(
-            f"tests need Cassandra: apt-get install {' '.join(missing)}, "
+            f"tests need Cassandra: install {' and '.join(missing)}, "
             f"or {CASSANDRA_VARIABLE}=cassandra://host:port"
         )
-    where = f"installed, jars of {CASSANDRA_JARS.version} and the local Java"
+    where = f"installed, jars of {CASSANDRA_JARS.version} and Java 17"
     return Choice(where, cassandra.local_cassandra)
 
 
@@ -192,7 +192,7 @@ def resolve_kafka(disposable: bool = False) -> Choice[KafkaFactory]:
         return Choice("Docker", docker_kafka)
     if missing:
         raise ServiceMissingError(
-            f"tests need Kafka: apt-get install {' '.join(missing)}, "
+            f"tests need Kafka: install {' and '.join(missing)}, "
             f"or a Docker engine, or {KAFKA_VARIABLE}=host:port"
         )
     return Choice(f"installed, jars of {KAFKA_VERSION} and the local Java", local_kafka)

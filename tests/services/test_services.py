@@ -320,5 +320,5 @@ def test_a_missing_server_says_what_to_install(monkeypatch: pytest.MonkeyPatch) 
         resolver.resolve_postgres()
     with pytest.raises(ServiceMissingError, match="apt-get install mariadb-server"):
         resolver.resolve_mysql("mariadb")
-    with pytest.raises(ServiceMissingError, match="apt-get install maven"):
+    with pytest.raises(ServiceMissingError, match="Kafka: install maven"):
         resolver.resolve_kafka()

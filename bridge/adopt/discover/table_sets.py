@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Sequence
-from os.path import commonprefix
+from itertools import takewhile
 from typing import Final
 
 from bridge.adopt.discover.guessing import Guess, Guesses, names_tenant
@@ -39,9 +39,14 @@ def pattern(names: list[str]) -> str:
     if len(set(names)) == 1:
         return names[0]
     words = [re.findall("[A-Z]?[a-z]+|[0-9]+|.", name) for name in names]
-    start = commonprefix(words)  # noqa: RUF071 - no paths
-    end = commonprefix([word[len(start) :][::-1] for word in words])  # noqa: RUF071
+    start = _common_start(words)
+    end = _common_start([word[len(start) :][::-1] for word in words])
     return "".join([*start, "*", *reversed(end)])
+
+
+def _common_start(names: Sequence[Sequence[str]]) -> list[str]:
+    places = zip(*names, strict=False)
+    return [words[0] for words in takewhile(lambda words: len(set(words)) == 1, places)]
 
 
 def matches(glob: str, name: str) -> bool:
