@@ -159,3 +159,18 @@ def test_a_poller_without_a_mark_after_its_cut_over(outbox, model, log):
     outbox.add("a")
     _drain(outbox)
     assert "outnumber the poller's rows by 1" in model.refusal()
+
+
+@_READERS
+def test_a_row_that_was_marked_after_the_relay_had_published_it(outbox, model, log):
+    _replace_poller(outbox, log=log)
+    outbox.add("a", "b")
+    outbox.add("a")
+    _drain(outbox)
+    outbox.sql("UPDATE outbox SET sent_at = now() WHERE sent_at IS NULL")
+    _expire(outbox)
+
+    model.rebuild()
+    assert model.values == outbox.written
+    _replay(outbox)
+    assert _replayed(outbox) == outbox.written
