@@ -45,19 +45,35 @@ def _constant(value: object) -> object:
     return value
 
 
+_Constant = Annotated[str | bool | int | float, BeforeValidator(_constant)]
+
+
+def _with_text_keys(entries: object) -> object:
+    """YAML reads the key 1 as a number, and a column's value is text."""
+    if not isinstance(entries, dict):
+        return entries
+    return {_text_of(_constant(key)): value for key, value in entries.items()}
+
+
+def _text_of(constant: object) -> str:
+    return constant if isinstance(constant, str) else json.dumps(constant)
+
+
 class PartKeys(Section):
     """The source and the form of one member or header.
 
     Attributes:
         source: key ``from``: a column, a path into JSON, ``$id`` or ``$time``.
         constant: the value, if there is no `source`.
+        map: the value for each text of the source. A row with another text is parked.
         form: key ``as``: the type in JSON, or the style of a time.
         digits, zone: see `TimeForm`.
         omit_null: leave a member out instead of writing ``null``.
     """
 
     source: ValueReference | None = Field(default=None, alias="from")
-    constant: Annotated[str | bool | int | float, BeforeValidator(_constant)] | None = None
+    constant: _Constant | None = None
+    map: Annotated[dict[str, _Constant], BeforeValidator(_with_text_keys)] | None = None
     form: Literal[Scalar, TimeStyle] | None = Field(default=None, alias="as")
     digits: Annotated[Digits, BeforeValidator(_digits)] | None = None
     zone: str | None = None
@@ -78,7 +94,9 @@ class PartKeys(Section):
             yield (), "needs either `from` or `constant`"
         if self.constant is not None and self.form not in (None, "json"):
             yield ("as",), "must be json or absent: a constant is written as it is"
-        is_json_text = is_json(self._constant_text.encode(errors="replace"))
+        if self.map is not None and (self.form or self.source in (None, EVENT_ID, EVENT_TIME)):
+            yield ("map",), "needs `from` with a column or a path, and no `as`"
+        is_json_text = is_json(_text_of(self.constant).encode(errors="replace"))
         if self.constant is not None and self._is_json_constant and not is_json_text:
             yield ("constant",), "is not JSON"
         if self.form == "uuid" and self.source != EVENT_ID:
@@ -88,8 +106,8 @@ class PartKeys(Section):
         style = self._time_style
         if self.digits is not None and style not in (*_CALENDAR_STYLES, "epoch_s"):
             yield ("digits",), "needs `as: iso`, sql or epoch_s"
-        if self.zone is not None and style not in _CALENDAR_STYLES:
-            yield ("zone",), "needs `as: iso` or sql"
+        if self.zone is not None and style not in (*_CALENDAR_STYLES, "array"):
+            yield ("zone",), "needs `as: iso`, sql or array"
         elif self.zone not in (None, "Z", "none") and time_zone(self.zone or "") is None:
             yield ("zone",), 'expected Z, none, a name like Asia/Tokyo, or "+09:00" in quotes'
 
@@ -106,10 +124,6 @@ class PartKeys(Section):
     @property
     def _is_json_constant(self) -> bool:
         return self.form == "json" or not isinstance(self.constant, str)
-
-    @property
-    def _constant_text(self) -> str:
-        return self.constant if isinstance(self.constant, str) else json.dumps(self.constant)
 
     def time_form(self, local_zone: tzinfo | None) -> TimeForm | None:
         """Return the form with its defaults; None if this is no time."""
@@ -128,8 +142,11 @@ class PartKeys(Section):
         """Return the part with the form that its source has by default."""
         if self.source is None:
             as_json = self._is_json_constant
-            return ShapePart(None, constant=self._constant_text, form="json" if as_json else None)
+            text = _text_of(self.constant)
+            return ShapePart(None, constant=text, form="json" if as_json else None)
         location = _location(self.source, layout)
+        if self.map is not None:
+            return ShapePart(self.source, location, omit_null=self.omit_null, entries=self.map)
         form: Scalar | TimeForm | None = self.time_form(layout.timezone)
         if self.form in ("text", "number", "boolean", "json", "uuid", "base64"):
             form = self.form
@@ -157,9 +174,13 @@ def placed_columns(parts: Iterable[PartKeys], layout: Layout) -> tuple[str, ...]
 
 
 def describe_value(value: Parts) -> str:
-    """Describe the value for cursors: never change the wording. It is sorted, as by Helm."""
+    """Describe the value for cursors: never change the wording. It is sorted, as by Helm.
+
+    The entries of a map are left out, because a new one changes no record that was published.
+    """
     stated = {
-        name: keys.model_dump(by_alias=True, exclude_defaults=True) for name, keys in value.items()
+        name: keys.model_dump(by_alias=True, exclude_defaults=True, exclude={"map": {"__all__"}})
+        for name, keys in value.items()
     }
     return f"shaped {json.dumps(stated, sort_keys=True, ensure_ascii=False)}"
 
@@ -203,14 +224,14 @@ def layout_violations(value: Parts, headers: Parts, layout: Layout) -> Iterator[
             if keys.form == "base64" and keys.source != layout.payload:
                 yield (key, name), f"as base64 needs `from: {layout.payload}`, the whole payload"
     for name, keys in value.items():
-        is_payload = keys.source == layout.payload and keys.form in (None, "json")
+        is_payload = keys.source == layout.payload and keys.form in (None, "json") and not keys.map
         if _path(name)[-1] == MERGED and not is_payload:
             yield ("value", name), f"must be {layout.payload}: only the payload can be merged"
     # Repairs match records with rows by these two headers.
     for column in {layout.identity, layout.id} & set(layout.headers):
         name = reference(column or "").header
         own = headers.get(name)
-        if own and (own.source != column or own.form not in (None, "text", "number")):
+        if own and (own.source != column or own.map or own.form not in (None, "text", "number")):
             yield ("headers", name), f"must be {column}: bridge needs this header for the row's id"
 
 

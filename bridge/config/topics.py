@@ -35,6 +35,7 @@ class TopicRouting(Section):
         include: globs of the tags to relay.
         exclude: globs of the tags to skip. It overrides `include`.
         map: tag → topic name. It overrides `name`.
+        mapped_only: park a row whose tag `map` lacks, in place of using `name`.
         all: a topic that receives every event, or None.
         partitioner: the hash that picks a key's partition.
     """
@@ -43,6 +44,7 @@ class TopicRouting(Section):
     include: Texts = ("*",)
     exclude: Texts = ()
     map: Mapping[str, str] = {}
+    mapped_only: bool = False
     all: str | None = None
     partitioner: Partitioner = "murmur2"
 

@@ -332,6 +332,8 @@ class RowEncoder:
             "".join(tags).encode()
         except UnicodeEncodeError:
             return "it holds text that is not Unicode (in a tag)"
+        if (tag := self._names.unmapped(tags)) is not None:
+            return f"topics.map lacks its tag {shortened(repr(tag))}"
         return None
 
     def _unreadable(self, row: UnreadableRow, targets: _Targets) -> EncodedRow[OutboundRecord]:

@@ -70,6 +70,7 @@ class TopicNames:
         include: globs of the tags that get a topic.
         exclude: globs of the tags that do not; overrides `include`.
         mapping: explicit topic names by tag; overrides the template.
+        mapped_only: a row with a relayed tag that `mapping` lacks must not be sent.
         everything: the topic that gets every row (``topics.all``), if any.
         others: the app's other journals, whose topic names may overlap with this one's.
         key_hash: picks a key's partition in each of these topics.
@@ -86,6 +87,7 @@ class TopicNames:
         include: tuple[str, ...] = ("*",),
         exclude: tuple[str, ...] = (),
         mapping: dict[str, str] | None = None,
+        mapped_only: bool = False,
         everything: str | None = None,
         others: Sequence[TopicNames] = (),
         key_hash: KeyHash = java_hash,
@@ -102,6 +104,7 @@ class TopicNames:
         )
         self._include, self._exclude = include, exclude
         self._mapping = dict(mapping or {})
+        self._mapped_only = mapped_only
         self._everything = everything
         self._cached = lru_cache(_MAX_CACHED)(self._resolve)
 
@@ -133,6 +136,12 @@ class TopicNames:
         if not matches_any(tag, self._include) or matches_any(tag, self._exclude):
             return None
         return self._mapping.get(tag) or self._from_template(tag)
+
+    def unmapped(self, tags: tuple[str, ...]) -> str | None:
+        """Return a tag whose topic is unknown, because only the mapping may name it."""
+        if not self._mapped_only:
+            return None
+        return next((tag for tag in tags if tag not in self._mapping and self.of_tag(tag)), None)
 
     def has_own_topic(self, tag: str) -> bool:
         """Return whether no event with only other tags goes to a topic of this tag."""

@@ -167,6 +167,7 @@ def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) 
         include=topics.include,
         exclude=topics.exclude,
         mapping=dict(topics.map),
+        mapped_only=topics.mapped_only,
         everything=topics.all,
         others=others,
         key_hash=KEY_HASHES[topics.partitioner],

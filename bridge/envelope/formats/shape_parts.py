@@ -61,6 +61,7 @@ class ShapePart:
         constant: its text, which `form` applies to as if a column held it.
         form: None leaves JSON from the payload or a path as it is, and a column's text a string.
         omit_null: a member without a value is left out, as a header always is.
+        entries: replace the source's text; a row whose text has none cannot be sent.
     """
 
     source: str | None
@@ -68,6 +69,7 @@ class ShapePart:
     constant: str | None = None
     form: Scalar | TimeForm | None = None
     omit_null: bool = False
+    entries: Mapping[str, object] | None = None
 
     @property
     def is_payload(self) -> bool:
@@ -128,7 +130,9 @@ class PartWriter:
         self._part = part
         self._label = label
         self._id_prefix = id_prefix
-        self._read = self._reader()
+        self._read = self._read_source = self._reader()
+        if part.entries is not None:
+            self._read = self._looked_up
         is_time_string = isinstance(part.form, TimeForm) and not part.form.is_number
         self._is_string = is_time_string or part.form in _STRING_FORMS
 
@@ -171,7 +175,7 @@ class PartWriter:
         """Convert a whole column at once; None for another source, a NULL or a misfit."""
         part, form = self._part, self._part.form
         name, members = part.location or Location(None)
-        if name is None or members or part.source == EVENT_ID:
+        if name is None or members or part.source == EVENT_ID or part.entries is not None:
             return None
         texts = block.texts(name)
         if not all(texts) and None in texts:  # `all` is faster
@@ -198,6 +202,16 @@ class PartWriter:
         if not members:
             return lambda values: values.text(name)
         return lambda values: _member_at(values.document(name), members)
+
+    def _looked_up(self, values: SourceValues) -> Any:
+        """Return the map's entry. As in `_misfit`, the reason does not quote the value."""
+        if (found := self._read_source(values)) is None:
+            return None
+        entries = self._part.entries or {}
+        text = found if isinstance(found, str) else json_text(found)
+        if text not in entries:
+            raise UnencodableError(f"the map of {self._label} lacks its {self._part.source}")
+        return entries[text]
 
     def _event_id(self, values: SourceValues) -> str:
         """Return the row's id. A relay's sequence number would differ after a re-anchor."""

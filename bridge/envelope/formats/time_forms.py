@@ -9,7 +9,7 @@ from typing import Final, Literal
 
 __all__ = ["Digits", "TimeForm", "TimeStyle", "read_time_ns"]
 
-TimeStyle = Literal["iso", "sql", "epoch_s", "epoch_ms", "epoch_us", "epoch_ns"]
+TimeStyle = Literal["iso", "sql", "array", "epoch_s", "epoch_ms", "epoch_us", "epoch_ns"]
 
 Digits = int | Literal["shortest", "java", "python"]
 """The digits of a second: so many, or as a language prints a time whose last digits are zeros.
@@ -27,6 +27,7 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND: Final = timedelta(seconds=1)
 _EPOCH_TEXT: Final = re.compile(r"([0-9]+)(?:\.([0-9]{1,9}))?")
 _CALENDAR_TEXT: Final = re.compile(r"(.{10}[T ][0-9:]{8})(?:\.([0-9]{1,9}))?([-+Z][0-9:]*)?")
+_ARRAY_TEXT: Final = re.compile(r"\[([0-9]{4}(?:, ?[0-9]{1,2}){4,5})(?:, ?([0-9]{1,9}))?\]")
 _CACHED_SECONDS: Final = 1_000
 
 
@@ -49,13 +50,15 @@ class TimeForm:
     @property
     def is_number(self) -> bool:
         """Whether JSON has it without quotes."""
-        return self.style in _UNIT_NS
+        return self.style in _UNIT_NS or self.style == "array"
 
     def write(self, time_ns: int) -> str:
         """Return the time's text. Raises OverflowError outside the years 1 to 9999."""
         if self.style in _UNIT_NS and self.style != "epoch_s":
             return str(time_ns // _UNIT_NS[self.style])
         seconds, fraction_ns = divmod(time_ns, _SECOND_NS)
+        if self.style == "array":
+            return _jackson_array(seconds, fraction_ns, self.zone)
         fraction = _fraction(f"{fraction_ns:09}", self.digits)
         if self.style == "epoch_s":
             return f"{seconds}{fraction}"
@@ -86,7 +89,7 @@ class TimeForm:
 
 
 def read_time_ns(text: str, local_zone: tzinfo | None) -> int:
-    """Return the nanoseconds since 1970 of an ISO 8601, SQL or epoch time.
+    """Return the nanoseconds since 1970 of an ISO 8601, SQL or epoch time, or of Jackson's array.
 
     Args:
         local_zone: the zone of a time that has none; None for UTC.
@@ -101,6 +104,10 @@ def read_time_ns(text: str, local_zone: tzinfo | None) -> int:
         whole, fraction = epoch.groups("")
         unit_ns = _UNIT_NS_BY_LENGTH[len(whole)]
         return int(whole) * unit_ns + int(fraction.ljust(9, "0")) * unit_ns // _SECOND_NS
+    if array := _ARRAY_TEXT.fullmatch(text):
+        year, month, day, hour, minute, second = [*map(int, array[1].split(",")), 0][:6]
+        clock = datetime(year, month, day, hour, minute, second).isoformat()
+        return _seconds(clock, local_zone) * _SECOND_NS + int(array[2] or 0)
     raise ValueError("it is no time")
 
 
@@ -118,6 +125,17 @@ def _calendar_text(seconds: int, style: TimeStyle, zone: tzinfo | None) -> tuple
     time = (_EPOCH + seconds * _SECOND).astimezone(zone or UTC)
     text = time.isoformat(sep="T" if style == "iso" else " ")
     return text[:19], text[19:]
+
+
+def _jackson_array(seconds: int, fraction_ns: int, zone: tzinfo | None) -> str:
+    """Return a `LocalDateTime` as Jackson 2 writes it, without zeros after the minute."""
+    time = (_EPOCH + seconds * _SECOND).astimezone(zone or UTC)
+    parts = [time.year, time.month, time.day, time.hour, time.minute]
+    if time.second or fraction_ns:
+        parts.append(time.second)
+    if fraction_ns:
+        parts.append(fraction_ns)
+    return f"[{','.join(map(str, parts))}]"
 
 
 def _fraction(text: str, digits: Digits) -> str:
