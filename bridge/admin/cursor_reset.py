@@ -69,12 +69,25 @@ class CursorReset:
         config, journal = self._context.config, self._context.name
         self._context.require_no_running_relays()
         ensure_internal_topics(self._context.topics, config, journal, self._shards)
+        self._create_deleted_topics()
         for shard in range(self._shards):
             self._commit(shard, self._mark(shard), self._note_records(shard, notes))
         self._after_reset()
         # Reset the outbox's purge checkpoint, now that no cursor needs purged rows.
         with closing(self._open(writes_checkpoint=True)) as reader:
             reader.attach(None)
+
+    def _create_deleted_topics(self) -> None:
+        """Give them their former partitions, which the new cursors forget, so that no key moves."""
+        topics, names = self._context.topics, self._context.names
+        had = {topic.name: topic.partitions for cursor in self._cursors for topic in cursor.topics}
+        for name in sorted(had.keys() - self._start.topic_ids.keys()):
+            if (
+                topics.defaults.create
+                and had[name] != topics.defaults.partitions
+                and names.routes_to(name)
+            ):
+                topics.create([name], had[name], topics.defaults.settings_of(name))
 
     def _publish(self, row_filter: RowFilter) -> None:
         change = self._start.cursor.resharding

@@ -1,13 +1,14 @@
 """``bridge check``."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, NoReturn
 
 import click
 
-from bridge.cli.options import journals_option, json_option
+from bridge.cli.options import journals_option, json_option, watch_option
+from bridge.cli.progress import watch_progress
 from bridge.cli.state import CliState, pass_state
 from bridge.clock import wall_clock_ms
 
@@ -19,10 +20,11 @@ __all__ = ["check", "print_checks"]
 
 @click.command()
 @click.option("--connect", is_flag=True, help="Also check the servers.")
+@watch_option("Compare each new row with the running poller's record for so long.")
 @journals_option
 @json_option
 @pass_state
-def check(state: CliState, connect: bool, journal: str | None, as_json: bool) -> None:
+def check(state: CliState, connect: bool, watch_s: int, journal: str | None, as_json: bool) -> None:
     """Check that the relay can run, without writing anything.
 
     Exits with code 3 if a check fails, and with code 4 if a server is unreachable.
@@ -33,7 +35,19 @@ def check(state: CliState, connect: bool, journal: str | None, as_json: bool) ->
     names = state.journals(journal)
     now_ms = wall_clock_ms()
     servers = check_servers(state.config, names, now_ms) if connect else ()
-    print_checks(chain(check_configuration(state.config, names), servers), as_json=as_json)
+    shadow = _shadow_run(state, state.journal(journal), watch_s) if watch_s else ()
+    print_checks(chain(check_configuration(state.config, names), servers, shadow), as_json=as_json)
+
+
+def _shadow_run(state: CliState, journal: str, seconds: int) -> Iterator[CheckResult]:
+    from bridge.admin.check_result import catch_errors  # noqa: PLC0415 - slow
+    from bridge.admin.context import JournalContext  # noqa: PLC0415
+    from bridge.ops.check.shadow import check_in_shadow  # noqa: PLC0415
+
+    with watch_progress() as progress:
+        checks = check_in_shadow(JournalContext(state.config, journal), seconds, progress)
+        results = list(catch_errors(f"journal {journal}", checks))
+    yield from results
 
 
 def print_checks(checks: Iterable[CheckResult], *, as_json: bool) -> NoReturn:

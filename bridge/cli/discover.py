@@ -4,6 +4,9 @@ import os
 
 import click
 
+from bridge.cli.options import watch_option
+from bridge.cli.progress import watch_progress
+
 __all__ = ["discover"]
 
 
@@ -20,14 +23,7 @@ __all__ = ["discover"]
     multiple=True,
     help="A topic of the table's poller; repeat it for more. Default: search all topics.",
 )
-@click.option(
-    "--watch",
-    "watch_s",
-    type=click.IntRange(0, 3_600),
-    default=0,
-    metavar="SECONDS",
-    help="Watch the table for so long, if its poller deletes the rows that it has sent.",
-)
+@watch_option("Compare each new row with the poller's record for so long, and learn from them too.")
 def discover(
     database_url: str,
     bootstrap_servers: str,
@@ -42,20 +38,22 @@ def discover(
     If a poller serves the table, the configuration reproduces the last records of its topics.
     Comments in the output show that proof and mark the guesses; a sample record goes to standard
     error. Passwords become variables. Only reads the database and Kafka, and joins no consumer
-    group.
+    group. Exits with code 3 if consumers would get other records.
     """
     from bridge.adopt.discover.run import discover_config  # noqa: PLC0415 - slow
 
-    found = discover_config(
-        database_url,
-        bootstrap_servers,
-        app=app,
-        table=table,
-        helm=helm,
-        environ=os.environ,
-        topics=topics,
-        watch_s=watch_s,
-    )
+    with watch_progress() as progress:
+        found = discover_config(
+            database_url,
+            bootstrap_servers,
+            app=app,
+            table=table,
+            helm=helm,
+            environ=os.environ,
+            topics=topics,
+            watch_s=watch_s,
+            progress=progress,
+        )
     click.echo(found.yaml, nl=False)
     click.echo("\n".join(found.notes), err=True)
     if found.error:

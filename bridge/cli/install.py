@@ -23,11 +23,10 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     from bridge.admin import install_remarks  # noqa: PLC0415 - slow
     from bridge.migrations.triggers import open_migrating_installer  # noqa: PLC0415 - slow
     from bridge.ops import install  # noqa: PLC0415 - slow
-    from bridge.relay.risks import refuse_risks, risks_at_init  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_migrating_installer(state.config, name)
-    refuse_risks(name, risks_at_init(state.config, name))
+    install.require_no_risks(state.config, name)
     if dry_run:
         _print_statements(installer.plan(relay_role))
         return

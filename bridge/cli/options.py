@@ -15,6 +15,7 @@ __all__ = [
     "json_option",
     "relay_role_option",
     "require_terminal",
+    "watch_option",
     "yes_option",
 ]
 
@@ -61,3 +62,9 @@ def confirm(question: str = "Continue?", *, yes: bool) -> None:
     if not yes:
         require_terminal()
         click.confirm(question, abort=True)
+
+
+def watch_option[F: Callable[..., Any]](what: str) -> Callable[[F], F]:
+    """Return ``--watch``, the duration of a shadow run."""
+    seconds = click.IntRange(min=0)
+    return click.option("--watch", "watch_s", type=seconds, default=0, metavar="SECONDS", help=what)

@@ -3,12 +3,13 @@
 import asyncio
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from typing import Self
 
 import click
 
-__all__ = ["ProgressLine", "StepProgress", "progress_bar", "show_catching_up"]
+__all__ = ["ProgressLine", "StepProgress", "progress_bar", "show_catching_up", "watch_progress"]
 
 _REDRAW_S = 0.1
 _STEP_LINE_S = 10.0
@@ -65,6 +66,13 @@ class StepProgress(ProgressLine):
         if name != self._name:
             self._name, self._since_s = name, now_s
         self.show(lambda: progress_bar(name, done, total, now_s - self._since_s))
+
+
+@contextmanager
+def watch_progress() -> Iterator[Callable[[str], None]]:
+    """Yield a function that shows the state of a shadow run."""
+    with ProgressLine(_STEP_LINE_S) as line:
+        yield lambda state: line.show(lambda: state)
 
 
 def progress_bar(name: str, done: int, total: int, elapsed_s: float) -> str:

@@ -13,6 +13,7 @@ from bridge.errors import BridgeError
 
 if TYPE_CHECKING:
     from bridge.config import Config
+    from bridge.journals.ports.risks import Risk
 
 __all__ = ["relay"]
 
@@ -61,7 +62,7 @@ def _catch_up(config: Config, journal: str, stop: StopRequest) -> None:
 
     _log_start(config, journal, None)
     gate = PauseGate(lambda: config, journal)
-    instance = assemble_relay(config, journal, until_caught_up=True, gate=gate)
+    instance = assemble_relay(config, journal, until_caught_up=True, gate=gate, proof=_proof)
     stop.on_stop(instance.stop)
     tune_gc()
     with gate.pauses.running(), collecting_garbage():
@@ -110,11 +111,26 @@ def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
         stack.enter_context(collecting_garbage())
         supervisor.run(
             lambda config, owner: assemble_relay(
-                config, journal, until_caught_up=False, owner=owner, observer=observer, gate=gate
+                config,
+                journal,
+                until_caught_up=False,
+                owner=owner,
+                observer=observer,
+                gate=gate,
+                proof=_proof,
             ),
             gate,
             reanchor,
         )
+
+
+def _proof(config: Config, journal: str) -> list[Risk]:
+    """Only a first start after a poller loads the code that compares."""
+    if not config.journals[journal].replaces_poller:
+        return []
+    from bridge.adopt.configured import record_risks
+
+    return record_risks(config, journal)
 
 
 def _log_start(config: Config, journal: str, port: int | None) -> None:

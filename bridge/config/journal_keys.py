@@ -42,6 +42,10 @@ RiskName = Literal[
     "unordered-backfill",
     "cascading-clean-up",
     "insert-order",
+    "held-rows",
+    "due-times",
+    "updated-payload",
+    "changed-records",
 ]
 """The risks that bridge refuses, unless ``accept_risks`` names them."""
 

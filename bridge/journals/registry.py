@@ -17,6 +17,7 @@ from bridge.errors import SetupError
 from bridge.journals.ports.backend import Factories, ReaderOptions, Target, VerifyOptions
 from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
+from bridge.journals.ports.inserts import LoggedInserts
 from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import KeyedOutbox, Outbox
 from bridge.journals.ports.outbox_table import OutboxTable
@@ -33,6 +34,7 @@ from bridge.journals.shared.trigger.renumbering import (
 
 __all__ = [
     "backend_of",
+    "open_binlog_inserts",
     "open_health",
     "open_installer",
     "open_journal",
@@ -172,6 +174,13 @@ def open_outbox_table(config: Config, name: str) -> OutboxTable:
             code="unsupported",
         )
     return table
+
+
+def open_binlog_inserts(url: str, table: str) -> LoggedInserts:
+    """Follow any table of MySQL or MariaDB; it need not be a journal's."""
+    from bridge.journals.mysql.binlog.inserts import BinlogInserts  # noqa: PLC0415 - loads the driver
+
+    return BinlogInserts(url, table)
 
 
 def open_verify_source(

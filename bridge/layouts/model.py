@@ -99,6 +99,11 @@ class SentMark:
         escaped = (re.sub(r"[][\\^$.|?*+(){}]", r"\\\g<0>", value) for value in self.values)
         return f"^({'|'.join(escaped)})$"
 
+    def matches(self, value: object) -> bool:
+        """Return whether a column's text, in a string or in bytes, or its integer is the mark."""
+        text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+        return value is not None and bool(re.match(self.pattern, text))
+
 
 @dataclass(frozen=True, slots=True)
 class Layout:
@@ -128,8 +133,8 @@ class Layout:
             the value of `identity`.
         is_own: `bridge init` creates the table, with a commit order of its own.
         has_many_tables: ``$schema`` and ``$table`` name a row's table, and are not its columns.
-        sent: whatever reads the table itself treats a row with this mark as deleted. The trigger
-            and the log readers ignore it.
+        sent: whatever reads the table itself treats a row with this mark as deleted. For the
+            trigger and the log readers, only a mark that the row was inserted with counts.
         keeps_events: the application reads its events again, although they have no numbers.
         binary_key: the id's last column holds bytes, which are read as UTF-8, or else as hex.
         placed: columns that a shaped record needs. They travel with the headers, but an empty one
@@ -234,7 +239,7 @@ class Layout:
 
     @property
     def stored_names(self) -> tuple[str, ...]:
-        """The `names`, and the column that only readers of the table itself need."""
+        """The `names`, and the column of `sent`, which is no part of an event."""
         return tuple(dict.fromkeys((*self.names, *([self.sent.column] if self.sent else ()))))
 
     @property

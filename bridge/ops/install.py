@@ -5,6 +5,7 @@ from contextlib import closing, suppress
 from functools import partial
 
 from bridge.admin.context import JournalContext
+from bridge.adopt.configured import table_risks
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import furthest_behind
@@ -18,8 +19,14 @@ from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark
 from bridge.migrations.receipts import KafkaProgress, migrate_receipts
 from bridge.relay.process.outbox_purger import published_by_all
+from bridge.relay.risks import refuse_risks, risks_at_init
 
-__all__ = ["install_journal", "migrate_clean_up", "replace_purged_start"]
+__all__ = ["install_journal", "migrate_clean_up", "replace_purged_start", "require_no_risks"]
+
+
+def require_no_risks(config: Config, name: str) -> None:
+    """Raise `BridgeError` if the server or the table's rows rule out an installation."""
+    refuse_risks(name, [*risks_at_init(config, name), *table_risks(config, name)])
 
 
 def replace_purged_start(config: Config, name: str, installer: Installer) -> str | None:

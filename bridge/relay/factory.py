@@ -37,6 +37,7 @@ from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime, ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
+from bridge.relay.start_check import FirstStartProof
 from bridge.retry import attempts
 
 __all__ = ["assemble_relay", "process_name", "require_no_running_relays", "slot_holder"]
@@ -55,6 +56,7 @@ def assemble_relay(
     owner: str | None = None,
     observer: ShardObserver | None = None,
     gate: Gate | None = None,
+    proof: FirstStartProof | None = None,
 ) -> RelayInstance:
     """Build the relay for one journal.
 
@@ -76,7 +78,7 @@ def assemble_relay(
             owner,
             config.relay.session_timeout_ms,
         )
-    role = RelayRole(owner, shards, until_caught_up, membership, gate)
+    role = RelayRole(owner, shards, until_caught_up, membership, gate, proof=proof)
     factory = KafkaShardFactory(config, journal, brokers, role, runtime, observer)
     settings = InstanceSettings(
         journal,

@@ -15,11 +15,13 @@ from bridge.journals.registry import open_installer, open_outbox_table, trigger_
 __all__ = [
     "clean_up_risks",
     "hint_of",
+    "is_new",
     "refuse_risks",
     "require_safe_clean_up",
     "risk_refusal",
     "risks_at_init",
     "set_up_risks",
+    "unaccepted",
 ]
 
 
@@ -27,7 +29,7 @@ def set_up_risks(config: Config, name: str) -> list[Risk]:
     """Return the unaccepted risks of a journal's ordering on its server and table."""
     installer = open_installer(config, name)
     found = installer.risks() if isinstance(installer, SeesRisks) else ()
-    return _unaccepted(config, name, [*found, *_order_risks(config, name)])
+    return unaccepted(config, name, [*found, *_order_risks(config, name)])
 
 
 def clean_up_risks(config: Config, name: str) -> list[Risk]:
@@ -35,24 +37,29 @@ def clean_up_risks(config: Config, name: str) -> list[Risk]:
     if config.journals[name].delete_after_ms is None:
         return []
     with closing(open_outbox_table(config, name)) as table:
-        return _unaccepted(config, name, table.deletion_risks())
+        return unaccepted(config, name, table.deletion_risks())
 
 
 def risks_at_init(config: Config, name: str) -> list[Risk]:
     """Return the risks that stop `bridge init`. A journal in use needs its upgrades and repairs."""
+    may_have_risks = _order_risks(config, name) or isinstance(
+        open_installer(config, name), SeesRisks
+    )
+    is_checked = may_have_risks and is_new(config, name)
+    return [*(set_up_risks(config, name) if is_checked else ()), *clean_up_risks(config, name)]
+
+
+def is_new(config: Config, name: str) -> bool:
+    """Return whether `bridge init` has yet to set up a journal's log or trigger."""
     installer = open_installer(config, name)
     if isinstance(installer, SeesRisks):
-        is_new = not installer.is_in_use()
-    else:
-        is_new = bool(_order_risks(config, name)) and not any(
-            description.endswith("bridge_outbox") for description in installer.objects()
-        )
-    return [*(set_up_risks(config, name) if is_new else ()), *clean_up_risks(config, name)]
+        return not installer.is_in_use()
+    return not any(description.endswith("bridge_outbox") for description in installer.objects())
 
 
 def require_safe_clean_up(config: Config, name: str, table: OutboxTable) -> None:
     """Raise `SetupError` if deleting from the journal's table has an unaccepted risk."""
-    refuse_risks(name, _unaccepted(config, name, table.deletion_risks()))
+    refuse_risks(name, unaccepted(config, name, table.deletion_risks()))
 
 
 def refuse_risks(journal: str, risks: Sequence[Risk]) -> None:
@@ -92,5 +99,6 @@ def _order_risks(config: Config, name: str) -> list[Risk]:
     return [Risk("insert-order", what, remedy)]
 
 
-def _unaccepted(config: Config, name: str, risks: Iterable[Risk]) -> list[Risk]:
+def unaccepted(config: Config, name: str, risks: Iterable[Risk]) -> list[Risk]:
+    """Return the risks that a journal's ``accept_risks`` does not name."""
     return [risk for risk in risks if risk.name not in config.journals[name].accept_risks]

@@ -60,7 +60,7 @@ from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
 from bridge.relay.shard.transactions.written_cursors import later_witness_of
-from bridge.relay.start_check import StartCheckedJournal
+from bridge.relay.start_check import FirstStartProof, StartCheckedJournal
 from bridge.relay.take_over import TakeOver
 
 __all__ = [
@@ -109,6 +109,7 @@ class RelayRole:
         shards: the journal's shard count.
         membership: None for a relay without a group.
         step: None for an ordinary relay.
+        proof: must pass before the first cursor.
     """
 
     owner: str
@@ -117,6 +118,7 @@ class RelayRole:
     membership: GroupMembership | None = None
     gate: Gate | None = None
     step: ReshardingStep | None = None
+    proof: FirstStartProof | None = None
 
 
 def publisher_of(
@@ -258,7 +260,7 @@ class KafkaShardFactory:
         rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
         if shard == 0 and self._step is None:
             check_topics = partial(output.catalog.check, (), fresh=True)
-            rows = StartCheckedJournal(rows, config, journal, check_topics)
+            rows = StartCheckedJournal(rows, config, journal, check_topics, self._role.proof)
         if can_be_cleaned(config.journals[journal]):
             rows = FilterRecorder(rows, config, journal, shard)
         receipts = self._receipts(rows, shard)

@@ -1,6 +1,6 @@
 """Detect a cursor that does not begin where the configured ``start`` says."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from bridge.config import Config
@@ -10,13 +10,17 @@ from bridge.core.relay.reanchoring import skips_events
 from bridge.errors import OperatorError
 from bridge.journals.ports.forwarding import ForwardingReader
 from bridge.journals.ports.journal import JournalReader
+from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import RecordsStart, StartRecord
 from bridge.journals.registry import open_installer
 from bridge.logs import get_logger
 from bridge.relay.backfill_order import backfill_order_problem, backfill_risks
 from bridge.relay.risks import clean_up_risks, refuse_risks, set_up_risks
 
-__all__ = ["StartCheckedJournal", "ignored_start", "require_first_cursor"]
+__all__ = ["FirstStartProof", "StartCheckedJournal", "ignored_start", "require_first_cursor"]
+
+type FirstStartProof = Callable[[Config, str], Sequence[Risk]]
+"""Returns the unaccepted risks that a comparison of a journal with its poller's records shows."""
 
 _REANCHOR = "run `bridge cursors reanchor`, which publishes them after the newer events"
 _REINSTALL = (
@@ -100,10 +104,16 @@ class StartCheckedJournal(ForwardingReader):
     """Wraps the reader of shard 0, whose cursor is the first, and applies both checks."""
 
     def __init__(
-        self, journal: JournalReader, config: Config, name: str, check_topics: Callable[[], object]
+        self,
+        journal: JournalReader,
+        config: Config,
+        name: str,
+        check_topics: Callable[[], object],
+        proof: FirstStartProof | None = None,
     ) -> None:
         super().__init__(journal)
         self._check_topics = check_topics
+        self._proof = proof
         self._config = config
         self._name = name
         self._has_compared = False
@@ -112,6 +122,9 @@ class StartCheckedJournal(ForwardingReader):
         attached = self._reader.attach(cursor)
         if cursor is None:
             require_first_cursor(self._config, self._name, self._check_topics)
+            if self._proof and (risks := self._proof(self._config, self._name)):
+                self._check_topics()  # its refusals have more exact remedies
+                refuse_risks(self._name, risks)
         elif not self._has_compared:
             if ignored := ignored_start(self._config, self._name, cursor):
                 _log.warning("start_ignored", what=ignored.what, hint=ignored.hint)

@@ -2,10 +2,11 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import closing
-from itertools import filterfalse
+from itertools import chain, filterfalse, islice
 from typing import Final
 
 from bridge.config import Config
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.partitioners import KEY_HASHES
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
@@ -20,13 +21,14 @@ from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
 from bridge.relay.former_app import OtherRelays
-from bridge.relay.unmarked_poller import UnmarkedPoller
+from bridge.relay.unmarked_poller import UnmarkedPoller, first_events
 
-__all__ = ["TakeOver"]
+__all__ = ["TakeOver", "require_no_overtaken_rows"]
 
 _log = get_logger("bridge.relay")
 
 _TAG_ROWS: Final = 100_000
+_TAG_PAGES: Final = 10
 
 _START_AFRESH: Final = (
     "stop the poller, then run `bridge uninstall --drop-events` and `bridge init`, which finds "
@@ -50,11 +52,25 @@ class TakeOver:
             if table.has_had_cursor():  # so they are lost, or the topics were reset
                 require_empty_topics(self._brokers.topics, self._names, f"{config.app}--")
                 return
-            note = _note_in(table)
-            self._require_foreign_topics(table, note)
-            if sent is not None:
-                self._require_stopped_poller(sent, note, table.marks())
-                self._require_no_older_states(table)
+            self._require_foreign_topics(table)
+            self._require_stopped_poller(table)
+            require_no_overtaken_rows(self._name, table, sent, _START_AFRESH)
+
+    def is_handed_back(self, cursors: Sequence[Cursor]) -> bool:
+        """Return whether the cursors are a removed installation's, and a poller has run since."""
+        if not (cursors and self._config.journals[self._name].replaces_poller):
+            return False
+        with closing(open_outbox_table(self._config, self._name)) as table:
+            if table.has_had_cursor() or _note_in(table) is None:
+                return False
+            topics = self._known_topics(table)
+        left_ms = max(cursor.committed_at_ms for cursor in cursors)
+        return any(self._has_others(self._keys_and_headers(topic), left_ms) for topic in topics)
+
+    def require_stopped_poller(self) -> None:
+        """Raise `OperatorError` if the poller has sent rows since `bridge init`."""
+        with closing(open_outbox_table(self._config, self._name)) as table:
+            self._require_stopped_poller(table)
 
     def require_same_partitions(self, topic: TopicFacts) -> None:
         """Raise `OperatorError` if the relay would put keys in other partitions or topics."""
@@ -79,11 +95,11 @@ class TakeOver:
             if sent is not None:
                 return _marked_since(sent, note, table.marks())
         for topic in topics:
-            if self._has_others(self._keys_and_headers(topic), note):
+            if self._has_others(self._keys_and_headers(topic), note.time_ms):
                 return f"another producer has written to topic {topic.name} after `bridge init`"
         return None
 
-    def _require_foreign_topics(self, table: OutboxTable, note: PollerNote | None) -> None:
+    def _require_foreign_topics(self, table: OutboxTable) -> None:
         tags = table.tags(_TAG_ROWS, self._config.topics.max_topics)
         self._require_same_names(self._names.of_tags(tuple(tags)))
         other_relays = OtherRelays(self._config, self._name)
@@ -97,7 +113,6 @@ class TakeOver:
                 poller.add(record)
                 records.append(record._replace(value=None))
             self._require_placement(topic, records)
-            self._warn_of_other_producer(topic, records, note)
         other_relays.require_other_events(table)
         poller.require_unsent_rows(table)
 
@@ -117,16 +132,16 @@ class TakeOver:
     def _is_own(self, record: LogRecord) -> bool:
         return record.headers.get("ce_source") == self._config.source_of(self._name).encode()
 
-    def _has_others(self, records: Iterable[LogRecord], note: PollerNote) -> bool:
-        """Return whether another producer has written one of the records after the note."""
+    def _has_others(self, records: Iterable[LogRecord], after_ms: int) -> bool:
+        """Return whether another producer has written one of the records after a time."""
         others = filterfalse(self._is_own, records)
-        return any((record.timestamp_ms or 0) > note.time_ms for record in others)
+        return any((record.timestamp_ms or 0) > after_ms for record in others)
 
     def _warn_of_other_producer(
         self, topic: TopicFacts, records: Iterable[LogRecord], note: PollerNote | None
     ) -> None:
         """A poller that deletes its rows leaves no other trace. But a topic may be shared."""
-        if note is not None and self._has_others(records, note):
+        if note is not None and self._has_others(records, note.time_ms):
             _log.warning(
                 "poller_may_be_running",
                 topic=topic.name,
@@ -145,10 +160,23 @@ class TakeOver:
             record._replace(value=None) for record in last_records(self._brokers.settings, [topic])
         ]
 
-    def _require_stopped_poller(self, sent: SentMark, note: PollerNote | None, now: Marks) -> None:
-        what: str | None = "`bridge init` ran without this `columns.sent`"
-        if note is not None and note.mark == mark_of(sent):
-            what = _marked_since(sent, note, now)
+    def _known_topics(self, table: OutboxTable) -> list[TopicFacts]:
+        """Return the existing topics that the table's rows or the waiting events may go to."""
+        tags = [*table.tags(_TAG_ROWS, self._config.topics.max_topics)]
+        if self._names.matches_any_topic:  # a poller that deletes leaves the table empty
+            with closing(first_events(self._config, self._name)) as pages:
+                rows = chain.from_iterable(islice(pages, _TAG_PAGES))
+                tags += {tag for row in rows for tag in row.tags}
+        return list(self._brokers.topics.facts(self._topics(tags)).values())
+
+    def _require_stopped_poller(self, table: OutboxTable) -> None:
+        sent, note = self._config.journals[self._name].effective_layout.sent, _note_in(table)
+        if sent is None:
+            what = note and self._sent_since(table, note)
+        elif note is not None and note.mark == mark_of(sent):
+            what = _marked_since(sent, note, table.marks())
+        else:
+            what = "`bridge init` ran without this `columns.sent`"
         if what:
             raise OperatorError(
                 f"journal {self._name}: {what}, so sent events may be published again",
@@ -156,18 +184,14 @@ class TakeOver:
                 code="take-over-refused",
             )
 
-    def _require_no_older_states(self, table: OutboxTable) -> None:
-        names = self._names
-        found = table.overtaken_keys() if names.compacted else ()
-        if keys := [
-            key for key, tags in found if any(map(names.is_compacted, names.of_tags(tags)))
-        ]:
-            raise OperatorError(
-                f"journal {self._name}: {len(keys)} keys of compacted topics, such as {keys[:5]}, "
-                "have an unsent row before a sent one, so an older state would replace the newer",
-                f"mark each row as sent whose key has a later sent row, {_START_AFRESH}",
-                code="take-over-refused",
-            )
+    def _sent_since(self, table: OutboxTable, note: PollerNote) -> str | None:
+        """A poller that deletes its rows leaves a trace only in the topics, which may be shared."""
+        poller = UnmarkedPoller(self._config, self._name)
+        records = last_records(self._brokers.settings, self._known_topics(table))
+        for record in filterfalse(self._is_own, records):
+            if (record.timestamp_ms or 0) > note.time_ms:
+                poller.add(record)
+        return "the poller has sent rows after `bridge init`" if poller.has_sent_events() else None
 
     def _require_placement(self, topic: TopicFacts, records: Iterable[LogRecord]) -> None:
         keys = {(record.key, record.partition) for record in records if record.key}
@@ -202,6 +226,20 @@ class TakeOver:
         return any(
             section is not None and "partitioner" in section.model_fields_set
             for section in sections
+        )
+
+
+def require_no_overtaken_rows(
+    journal: str, table: OutboxTable, sent: SentMark | None, then: str
+) -> None:
+    """Raise `OperatorError` if a row would follow newer events of its key. `then` ends the hint."""
+    if keys := [key for key, _ in (table.overtaken_keys() if sent else ())]:
+        raise OperatorError(
+            f"journal {journal}: {len(keys)} keys, such as {keys[:5]}, have an unsent row before a "
+            "sent one, so an older event would follow the newer",
+            "mark each row as sent whose key has a later sent row, and write it again as a new row "
+            f"if consumers still need it; {then}",
+            code="take-over-refused",
         )
 
 

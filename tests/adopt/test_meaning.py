@@ -186,7 +186,6 @@ def test_a_named_layout_is_ordered_by_the_tables_own_id_or_time(columns, added):
         (polled("wake_ms:integer", [str(NOW_MS + 3_600_000)]), "wake_ms says"),
         (polled("status", ["Delayed"]), "status says"),
         (table("outbox", KAFKA, ("1", "t", "k", {})), "payload is empty in some"),
-        (table("outbox", KAFKA, ("7", "t", "k", {"eventId": 7})), "holds the row's id"),
         (table("outbox", f"{KAFKA}?"), "later UPDATE"),
         (with_default(table("outbox", KAFKA), "payload"), "later UPDATE"),
         (polled("event_type", ["Placed"]), "envelope"),

@@ -102,6 +102,7 @@ def _check_and_edit(path, printed, *, log, deletes):
     if deletes:
         printed = printed.replace("sent: sent_at", "sent: false")
     *proposed, _clean_up = printed.splitlines()
+    proposed += ["    delete_after_ms: 0"] if deletes else []
     assert yaml.load(path) == yaml.load("\n".join(proposed))
     path.write_text(printed)
 
@@ -164,7 +165,7 @@ def _follow(page, outbox, folder, port, *, log, deletes):
     page = re.sub(r"(app:?) shop", rf"\1 {outbox.app}", page)
     page = page.replace("localhost:9092", outbox.servers)
     page = page.replace("tail orders", f"tail {outbox.topic}")
-    discover, init, first_start, relay, check = code_blocks(page, "sh")
+    discover, shadow, init, first_start, relay, check = code_blocks(page, "sh")
     (configuration,) = code_blocks(page, "yaml")
     shell = _Shell(folder)
 
@@ -181,6 +182,7 @@ def _follow(page, outbox, folder, port, *, log, deletes):
                 proof = shell.run(discover.replace(" >", " --watch 2 >") if deletes else discover)
                 assert re.search(_proof(page, outbox.topic), proof), proof
                 _check_and_edit(folder / "bridge.yaml", configuration, log=log, deletes=deletes)
+                assert " agree" in shell.run(shadow.replace("86400", "2"))
             assert "are marked as sent" in shell.run(init) or deletes
             _add_an_old_row(outbox)
             shell.run(first_start)
@@ -196,7 +198,7 @@ def _follow(page, outbox, folder, port, *, log, deletes):
 @pytest.mark.parametrize("page", [_POSTGRESQL, _MYSQL], ids=["postgresql", "mysql"])
 def test_no_block_escapes_these_tests(page):
     languages = re.findall(r"(?m)^ *```(\w+)", page)
-    take_over = ["sql", "ini", "sql", "sh", "text", "yaml", "sh", "sh", "sh", "sh"]
+    take_over = ["sql", "ini", "sql", "sh", "text", "yaml", "sh", "sh", "sh", "sh", "sh"]
     assert languages == [*take_over, "sh", "sh", "sql", "sql", "sh"]
 
 

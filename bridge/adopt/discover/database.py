@@ -26,6 +26,7 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.sql import ColumnElement, quoted_name
 
 from bridge.adopt.config_text import validated
+from bridge.adopt.discover.abridged import abridged, abridged_bytes
 from bridge.adopt.discover.guessing import status_columns
 from bridge.adopt.discover.tables import ColumnFacts, Obstacle, SampledRow, TableFacts
 from bridge.config.backends.known import backend_of, url_problem
@@ -36,20 +37,21 @@ from bridge.drivers.session_settings import POSTGRES_DEFAULTS, TEXT_FORMS, local
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.journals.shared.named_sql import like_pattern, named_statements
-from bridge.layouts import THIRD_PARTY_LAYOUTS
+from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
 from bridge.relay.risks import set_up_risks
 
-__all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
+__all__ = ["BINLOG_SETTINGS", "DatabaseSurvey", "sampled_value"]
 
 _TIMEOUT_S: Final = 10
 _ROWS: Final = 20
 _NEWEST_ROWS: Final = 2_000
-_NEWEST_BYTES: Final = 32 * 2**20
+_NEWEST_BYTES: Final = 16 * 2**20
+_FETCHED_ROWS: Final = 20
 _STATUS_ROWS: Final = 10_000
 """The newest rows may all be waiting, so the values of a status come from more rows."""
 _STATUS_LIMIT: Final = 64
-_VALUE_LIMIT: Final = 500_000
-"""Characters of a sampled value. JSON that is cut here looks like plain text."""
+_VALUE_LIMIT: Final = 2**20
+"""Characters of a sampled value. A row with a longer one, which few topics take, is left out."""
 
 _KINDS: Final = {
     "uuid": r"uuid|binary\(16\)",
@@ -113,7 +115,7 @@ class DatabaseSurvey:
     def __init__(self, url: str) -> None:
         if problem := url_problem(url):
             raise ConfigError(f"DATABASE_URL {problem}")
-        self._url = url
+        self.url = url
         self._backend = backend_of(url)
         self.dialect = self._backend.name
         if (name := self.dialect) not in ("postgresql", "mysql", "sqlite"):
@@ -188,21 +190,18 @@ class DatabaseSurvey:
                     distinct[name] = self._distinct(conn, facts, name)
         return replace(facts, rows=rows, distinct=distinct)
 
-    def newest_rows(self, facts: TableFacts, newest_by: str | None) -> Sequence[SampledRow]:
+    def newest_rows(self, facts: TableFacts, layout: Layout) -> Sequence[SampledRow]:
         """Return enough of a sampled table's newest rows to find those of a topic's last records.
 
-        Args:
-            newest_by: finds them if the table has no rising id. That may take a scan, which the
-                server cancels if it takes long; the sampled rows are returned then.
+        Without a rising id that may take a scan, which the server cancels if it takes long. The
+        sampled rows are returned then.
         """
-        sizes = [sum(len(value or "") for value in row.values()) for row in facts.rows]
-        limit = max(_ROWS, min(_NEWEST_ROWS, _NEWEST_BYTES // max([1, *sizes])))
         with self._reading() as conn, suppress(DBAPIError):
-            return self._newest(conn, facts, _rising_id(facts) or newest_by, limit)
+            return self._newest(conn, facts, _newest_by(facts, layout), _NEWEST_ROWS)
         return facts.rows
 
     def rows_of_other_kinds(
-        self, facts: TableFacts, newest_by: str | None, known: Mapping[str, Collection[str]]
+        self, facts: TableFacts, layout: Layout, known: Mapping[str, Collection[str]]
     ) -> Sequence[SampledRow] | None:
         """Return a few newest rows that have another value than the known ones in some column.
 
@@ -214,7 +213,7 @@ class DatabaseSurvey:
         )
         condition = or_(*is_other)
         with self._reading() as conn, suppress(DBAPIError):
-            return self._newest(conn, facts, _rising_id(facts) or newest_by, _ROWS, condition)
+            return self._newest(conn, facts, _newest_by(facts, layout), _ROWS, condition)
         return None
 
     def _newest(
@@ -232,10 +231,19 @@ class DatabaseSurvey:
         source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
         order: list[Any] = [column(newest_by).desc()] if newest_by else []
         query = select(*selected).select_from(source).where(*conditions)
-        found = conn.execute(query.order_by(*order).limit(limit))
+        query = query.order_by(*order).limit(limit).execution_options(yield_per=_FETCHED_ROWS)
         kinds = [column_facts.kind for column_facts in facts.columns.values()]
-        texts = (map(_printed, kinds, row, strict=True) for row in found)
-        return tuple(dict(zip(facts.columns, row, strict=True)) for row in texts)
+        rows: list[SampledRow] = []
+        room = _NEWEST_BYTES
+        with conn.execute(query) as found:
+            for values in found:
+                sizes = [len(value or "") for value in values]
+                if max(sizes) < _VALUE_LIMIT:
+                    texts = map(sampled_value, kinds, values, strict=True)
+                    rows.append(dict(zip(facts.columns, texts, strict=True)))
+                if (room := room - sum(sizes)) < 0:
+                    break
+        return tuple(rows)
 
     def statuses(self, schema: str, table: str, name: str) -> list[str]:
         """Return some distinct values of a column, sorted; none if they cannot be read."""
@@ -270,7 +278,7 @@ class DatabaseSurvey:
     def _risks_of_log(self) -> Iterator[Obstacle]:
         """Yield what `bridge init` refuses for any table that is read from this server's log."""
         for ordering in {"wal", "binlog"}.intersection(self._backend.orderings):
-            journals = {"any": {"url": self._url, "layout": "bridge", "ordering": ordering}}
+            journals = {"any": {"url": self.url, "layout": "bridge", "ordering": ordering}}
             kafka = {"bootstrap_servers": "unused:9092"}
             config = validated({"app": "any", "kafka": kafka, "journals": journals})
             for risk in set_up_risks(config, "any"):
@@ -326,20 +334,45 @@ class DatabaseSurvey:
     def _rows(self, conn: Connection, name: str, **params: object) -> Sequence[Any]:
         return conn.execute(statement(self._sql[name]), params).all()
 
+    def query(self, conn: Connection, name: str, **params: object) -> Sequence[Any]:
+        """Run a named statement in a read-only transaction, on a connection of `connected`."""
+        with self._errors(), conn.begin():
+            self._begin(conn)
+            return self._rows(conn, name, **params)
+
+    @contextmanager
+    def connected(self) -> Iterator[Connection]:
+        """Open a session that outlasts its transactions."""
+        with self._errors(), self._engine.connect() as conn:
+            yield conn
+
     @contextmanager
     def _reading(self) -> Iterator[Connection]:
+        with self.connected() as conn:
+            self._begin(conn)
+            yield conn
+
+    def _begin(self, conn: Connection) -> None:
+        product = "mariadb" if getattr(conn.dialect, "is_mariadb", False) else "mysql"
+        steps = [self._sql.get(f"limit_{product}"), *self._sql["begin"].split(";")]
+        if self.dialect == "postgresql":
+            conn.exec_driver_sql(local_settings({**TEXT_FORMS, **POSTGRES_DEFAULTS}))
+        for step in filter(None, steps):
+            conn.exec_driver_sql(step.format(seconds=_TIMEOUT_S))
+
+    @contextmanager
+    def _errors(self) -> Iterator[None]:
         try:
-            with self._engine.connect() as conn:
-                product = "mariadb" if getattr(conn.dialect, "is_mariadb", False) else "mysql"
-                steps = [self._sql.get(f"limit_{product}"), *self._sql["begin"].split(";")]
-                if self.dialect == "postgresql":
-                    conn.exec_driver_sql(local_settings({**TEXT_FORMS, **POSTGRES_DEFAULTS}))
-                for step in filter(None, steps):
-                    conn.exec_driver_sql(step.format(seconds=_TIMEOUT_S))
-                yield conn
+            yield
         except DBAPIError as error:
             what = f"{self._backend.title}: {' '.join(str(error.orig).split())}"
             raise connection_error(error.orig, what, reached=False) or outage(what) from None
+
+
+def _newest_by(facts: TableFacts, layout: Layout) -> str | None:
+    """A time in JSON cannot be sorted by."""
+    time = layout.timestamp if layout.timestamp in facts.columns else None
+    return _rising_id(facts) or layout.id or time
 
 
 def _rising_id(facts: TableFacts) -> str | None:
@@ -351,10 +384,13 @@ def _rising_id(facts: TableFacts) -> str | None:
     return next(ids, None)
 
 
-def _printed(kind: str, value: Any) -> Any:
+def sampled_value(kind: str, value: str | bytes | None) -> str | bytes | None:
+    """Return the text or the bytes of a column for a `SampledRow`."""
     if kind == "uuid" and isinstance(value, bytes):
         return str(UUID(bytes=value)) if len(value) == 16 else value.decode(errors="replace")
-    return value
+    if isinstance(value, bytes):
+        return abridged_bytes(value)
+    return value and abridged(value)
 
 
 def _covers(granted: str, database: str) -> bool:

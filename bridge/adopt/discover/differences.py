@@ -1,38 +1,26 @@
 """Warn where bridge would publish a table's rows differently than its present relay may."""
 
-import json
 import math
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Final
 
 from bridge.admin.check_result import CheckResult, Level
 from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.adopt.discover.guessing import (
     bookkeeping_columns,
-    mark_columns,
-    status_columns,
     time_ms,
 )
 from bridge.adopt.discover.tables import ColumnFacts, SampledRow, TableFacts, plain_name, value_at
+from bridge.adopt.discover.unfit_rows import due_columns
 from bridge.config.journal import Journal
 from bridge.layouts import Layout, reference
 from bridge.layouts.zones import offset_ms, time_zone
 
 __all__ = ["differences", "zone_problems"]
 
-_DUE: Final = (
-    "(available|scheduled?|due|visible|eligible|ready|delay(ed)?|defer(red)?)"
-    "(at|on|for|from|after|until|time|date|ms|seconds)*|notbefore|enqueuetime"
-    "|(deliver|send|publish|process|dispatch|run|execute|fire)(at|after)(utc|ms)?"
-)
-_EXPIRY: Final = "expir|(?<!un)(?<!b)lock|(?<!re)lease|valid(?!from|after)|timeout|deadline|retain"
-_PAST: Final = "creat|add|updat|modif"
-_TIME_NAME: Final = ".*(at|on|for|from|after|until|time|date|stamp|ts|utc|ms|millis|epoch|eta)"
 _PLACEMENT: Final = "(kafka|target)?partition(key|id|no|number)?"
 _PLACEHOLDERS: Final = (None, "", "{}", "null", b"", b"{}")
-_CLOCK_SKEW_MS: Final = 60_000
 _RECENT_MS: Final = 600_000  # less than any two zones differ
 _ZONES_APART_MS: Final = 26 * 3_600_000  # no two zones differ more
 _ZONE_HINT: Final = (
@@ -50,7 +38,7 @@ def differences(
     """
     if layout.is_event_store:
         return []
-    due = list(_due_columns(table, layout, now_ms))
+    due = list(due_columns(table, layout, now_ms))
     found = [
         f"Rows are published at once, also if {name} says that they are due later." for name in due
     ]
@@ -116,38 +104,12 @@ def zone_problems(journal: Journal, about: str, now_ms: int) -> Iterator[tuple[C
         yield CheckResult(level, about, f"{path} has no time zone, and {what}", hint), likely
 
 
-def _due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]:
-    for name, facts in table.columns.items():
-        plain, values = plain_name(name), table.values(name)
-        if name in status_columns(table):
-            if any(re.match("(?i)delay|defer", value) for value in table.statuses(name)):
-                yield name
-        elif facts.kind in ("time", "integer") and re.fullmatch(_DUE, plain):
-            yield name
-        elif facts.kind == "time" or re.fullmatch(_TIME_NAME, plain):  # else it may be an id
-            # A time that says when something happened is more likely in another zone.
-            is_past = name in (layout.timestamp, *mark_columns(table)) or re.search(_PAST, plain)
-            limit_ms = now_ms + (_ZONES_APART_MS if is_past else _CLOCK_SKEW_MS)
-            is_future = any((time_ms(value) or 0) > limit_ms for value in values)
-            if is_future and not re.search(_EXPIRY, plain):
-                yield name
-
-
 def _sign_of_update(table: TableFacts, layout: Layout) -> str | None:
     name = reference(layout.payload).column
     facts = table.columns[name]
     if any(row[name] in _PLACEHOLDERS for row in table.rows):
         return f"{name} is empty in some sampled rows"
-    if layout.id and table.rows and all(_holds_id(row, name, layout.id) for row in table.rows):
-        return f"{name} holds the row's {layout.id}, which the INSERT assigns"
     return f"An INSERT may leave out {name}" if facts.nullable or facts.has_default else None
-
-
-def _holds_id(row: SampledRow, payload: str, id_column: str) -> bool:
-    with suppress(ValueError, RecursionError, AttributeError):
-        members = json.loads(row[payload] or "").items()
-        return any(name.lower().endswith("id") and str(v) == row[id_column] for name, v in members)
-    return False
 
 
 def _outside_payload(table: TableFacts, layout: Layout) -> list[str]:

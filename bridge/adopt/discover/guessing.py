@@ -101,6 +101,7 @@ _BOOKKEEPING: Final = (
     f"|(processed|published|sent|dispatched)by|processing(started)?{WHEN}*|worker(id)?"
     f"|dead(letter(ed)?)?({WHEN}*|reason)|status(changed|updated){WHEN}*"
 )
+_CONTENT_HASH: Final = "hash|digest|checksum|fingerprint|md5|sha[0-9]"
 _TENANT: Final = "tenant(id|uuid|key|code|name)?"
 _NOT_A_SOURCE: Final = "inbox|incoming|received|consumed|deadletter|dlq|snapshot|archive|failed"
 _STRINGS: Final = ("text", "enum")
@@ -262,7 +263,10 @@ class _Guesser:
         scalars = {n: k for n, k in self._free.items() if k in _SCALARS and n not in rising}
         named = [n for n in _ranked(_EVENT_ID, _SCALARS, scalars) if n in unique or n not in shared]
         required = [n for n in unique if n in scalars and not table.columns[n].nullable]
-        if names := [name for name in named if name in required] or required:
+        # A hash of the content is unique only among the present rows: a later event may repeat it.
+        required = [n for n in required if not re.search(_CONTENT_HASH, plain_name(n))]
+        others = [n for n in required if not rising or scalars[n] == "uuid"]
+        if names := [name for name in named if name in required] or others:
             self.found["event_id"] = Guess(names[0], "it is unique")
         elif not rising and (names := named or [*_ranked(_EVENT_ID, _SCALARS, self._paths)]):
             self.found["event_id"] = Guess(names[0], "by its name; it must be unique", True)

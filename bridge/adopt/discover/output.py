@@ -47,11 +47,14 @@ def proposal_yaml(
         journal["columns"] = columns
     if topics := _section(proposal.topics):
         journal["topics"] = topics
-        if (age := proposal.delete_after_ms) is not None:
+        age = proposal.delete_after_ms
+        if age is not None and "delete_after_ms" not in proposal.keys:
             line = f"delete_after_ms: {age}  # {_CLEAN_UP}"
             journal.yaml_set_comment_before_after_key("topics", line, indent=4 if url else 6)
-    if shape := {name: _section(parts) for name, parts in proposal.records.items() if parts}:
-        journal["records"] = shape
+    records = _section({"timestamp": proposal.record_time} if proposal.record_time else {})
+    records.update({name: _section(parts) for name, parts in proposal.records.items() if parts})
+    if records:
+        journal["records"] = records
     return _yaml(settings, journal, report, url)
 
 

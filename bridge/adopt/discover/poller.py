@@ -140,4 +140,4 @@ def _can_be_unset(table: TableFacts, name: str) -> bool:
 def sent_rows(table: TableFacts, column: str, value: Any) -> list[bool]:
     """Return for each sampled row whether it has the mark, a value of `columns.sent`."""
     mark = layout_of("custom", Columns(sent=value)).sent or SentMark(column)
-    return [bool(re.match(mark.pattern, str(row.get(column)))) for row in table.rows]
+    return [mark.matches(row.get(column)) for row in table.rows]

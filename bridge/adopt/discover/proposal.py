@@ -75,6 +75,7 @@ class Proposal:
         for_trigger: the obstacles of a trigger, if that avoids changes that the log requires.
         delete_after_ms: a value that the configuration would accept, if there is one.
         records: the sections ``value`` and ``headers`` of the journal's ``records``.
+        record_time: its key ``timestamp``.
     """
 
     config: Config
@@ -87,6 +88,7 @@ class Proposal:
     for_trigger: Sequence[Obstacle] = ()
     delete_after_ms: int | None = None
     records: Mapping[str, Guesses] = field(default_factory=dict)
+    record_time: Guess | None = None
 
 
 def candidates(tables: Sequence[TableFacts], wanted: str | None) -> list[list[TableFacts]]:
@@ -167,6 +169,8 @@ def revised(settings: Settings, proposal: Proposal) -> Proposal:
     """
     sections = (proposal.keys, proposal.columns, proposal.topics, proposal.records)
     journal = _journal_keys(settings, *sections)
+    if proposal.record_time:
+        journal["records"] = journal.get("records", {}) | {"timestamp": proposal.record_time.value}
     config = validated(settings.document(journal))
     return replace(proposal, config=config, delete_after_ms=_clean_up(settings, journal))
 

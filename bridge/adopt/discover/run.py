@@ -24,7 +24,9 @@ from bridge.adopt.discover.proposal import (
 from bridge.adopt.discover.sample import sample_record
 from bridge.adopt.discover.stores import propose_store
 from bridge.adopt.discover.tables import TableFacts
+from bridge.adopt.discover.unfit_rows import held_rows, row_risks
 from bridge.adopt.learning.take_over import Search, compare_with_poller
+from bridge.adopt.shadow.run import WatchProgress
 from bridge.clock import wall_clock_ms
 from bridge.config.backends.known import backend_of, url_problem
 from bridge.drivers.url_parts import UrlParts
@@ -59,11 +61,12 @@ def discover_config(
     environ: Mapping[str, str],
     topics: Sequence[str] = (),
     watch_s: float = 0,
+    progress: WatchProgress = lambda _: None,
 ) -> DiscoveredConfig:
     """Propose a configuration; raise `SetupError` if there is no table to propose one for.
 
     Args:
-        topics, watch_s: see `Search`.
+        topics, watch_s, progress: see `Search`.
     """
     if not url_problem(url) and "watermark" in backend_of(url).orderings:
         settings = Settings(url, app or app_name(UrlParts(url).name), bootstrap_servers)
@@ -74,21 +77,32 @@ def discover_config(
     validated(settings.document({"url": url, "layout": "bridge"}))  # the arguments alone
     tables = [t for t in survey.tables() if "bridge_" not in (t.schema[:7], t.name[:7])]
     guessed = _guessed(survey, settings, tables, table)
-    poller = compare_with_poller(survey, settings, guessed, Search(environ, topics, watch_s))
+    search = Search(environ, topics, watch_s, progress)
+    poller = compare_with_poller(survey, settings, guessed, search)
     if guessed.table.stand_in_payload and not poller.proof:
         raise _no_payload(guessed.table, poller.account)
     proposal = poller.proposal
     shown_url, todo = _url_to_show(settings, environ, helm=helm)
     record, parked = sample_record(proposal)
     journal = proposal.config.journals[JOURNAL]
+    layout, shadow = journal.effective_layout, poller.shadow
+    newest = replace(proposal.table, rows=tuple(survey.newest_rows(proposal.table, layout)))
+    risks = row_risks(newest, layout, wall_clock_ms())
+    held = held_rows(newest, layout.sent) if layout.sent else None
+    shadow_counts = list(filter(None, (shadow.counts, shadow.limit))) if shadow else []
     # The file goes into version control, so only standard error quotes rows and records.
     open_questions = ["discover has printed open questions to standard error; read them first"]
     no_record = "none: no row was read, so the guesses rest on names and types alone"
     advice = {
         "Proof": [proof.counts for proof in poller.proof],
+        "Shadow run": shadow_counts,
         "UNSURE": open_questions if poller.caveats or parked else [],
         "Topics": poller.account,
-        "Before `bridge init`": [*(obstacle.remedy for obstacle in proposal.required), *todo],
+        "Before `bridge init`": [
+            *(obstacle.remedy for obstacle in proposal.required),
+            *(f"{risk.what} → {risk.remedy}" for risk in filter(None, (*risks, held))),
+            *todo,
+        ],
         "After `bridge init`, before the relay": poller.next_steps,
         "For the log instead, or many tables, do this and rerun discover before `bridge init`": [
             obstacle.remedy for obstacle in proposal.for_log
@@ -98,20 +112,24 @@ def discover_config(
         ],
         "Compare with the table's present relay": differences(
             proposal.table,
-            journal.effective_layout,
+            layout,
             wall_clock_ms(),
             knows_records=bool(poller.proof),
         ),
     }
     with_values = {
         "Proof": list(map(str, poller.proof)),
+        "Shadow run": [*shadow_counts, *(shadow.details() if shadow else ())],
         "UNSURE": poller.caveats,
         f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
         "Sample record": record or ([] if proposal.table.rows else [no_record]),
     }
     yaml = proposal_yaml(settings, proposal, advice, shown_url)
     notes = _notes(_summary(proposal), advice | with_values)
-    return DiscoveredConfig(yaml, notes, _error(proposal, record, parked))
+    error = _error(proposal, record, parked)
+    if risks and error is None:
+        error = risk_refusal(JOURNAL, risks)
+    return DiscoveredConfig(yaml, notes, _failed_proof() if poller.has_failed else error)
 
 
 def _discover_store(
@@ -210,6 +228,15 @@ def _summary(proposal: Proposal) -> list[str]:
 def _question(key: str, guess: Guess) -> str:
     seen = f" (seen: {listed(guess.seen)})" if guess.seen else ""
     return f"Check {key}: {guess.value}: {guess.reason}{seen}"
+
+
+def _failed_proof() -> SetupError:
+    return SetupError(
+        "with this configuration, consumers would get other records than from the poller",
+        "correct the output by the differences above, and test it with `bridge check --connect` or "
+        "`--watch`. If they are harmless, add `accept_risks: [changed-records]` to the journal",
+        code="risk-refused",
+    )
 
 
 def _error(proposal: Proposal, record: list[str], parked: list[str]) -> SetupError | None:

@@ -65,6 +65,10 @@ class TableFacts:
         """Return the sampled values of a column or path, without NULL and empty strings."""
         return [found for row in self.rows if (found := value_at(row, name)) not in (None, "")]
 
+    def key_of(self, row: SampledRow) -> tuple[object, ...]:
+        """Return the values that tell a row from all others."""
+        return tuple(row[name] for name in sorted(self.unique[0] if self.unique else self.columns))
+
     def statuses(self, name: str) -> list[str]:
         """Return the known values of a status column, sorted."""
         found = {*self.distinct.get(name, ()), *map(str, self.values(name))}

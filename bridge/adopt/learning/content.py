@@ -9,6 +9,7 @@ from bridge.adopt.discover.guessing import Guess, Guesses
 from bridge.adopt.discover.tables import text_at
 from bridge.adopt.learning.documents import as_text, members_of, parsed
 from bridge.adopt.learning.evidence import Evidence
+from bridge.adopt.learning.maps import map_guess
 from bridge.adopt.learning.sources import (
     ABSENT,
     ENOUGH_RECORDS,
@@ -17,7 +18,7 @@ from bridge.adopt.learning.sources import (
     can_be_named,
     proved,
 )
-from bridge.adopt.learning.times import time_forms, time_ns
+from bridge.adopt.learning.times import SENDING_MS, time_forms, time_ns
 from bridge.envelope.formats.exact_json import JsonNumber, json_text
 from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME
 from bridge.envelope.formats.shaped import MERGED, MemberPath
@@ -29,22 +30,20 @@ __all__ = ["ContentLearner"]
 
 _UUID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _EVENT_ID_NAME: Final = re.compile("(x|ce)?(event|message|msg|envelope)?(id|uuid)")
-_SENDING_NS: Final = 60 * 10**9
-"""A time this close to a record's timestamp is the time of sending."""
-
 _MS_NS: Final = 10**6
 _MIN_MADE_UP: Final = 2
 _MIN_ENTITIES: Final = 2
 
 
 class ContentLearner:
-    """Explains each member and header by a source, a constant, or a value made up at sending.
+    """Explains each member and header by a source, a map, a constant, or a made-up value.
 
     Attributes:
         unexplained: the members that none of these explains.
     """
 
     def __init__(self, evidence: Evidence, layout: Layout) -> None:
+        self._evidence = evidence
         self._pairs = evidence.pairs
         self._layout = layout
         self._finder = SourceFinder(evidence, layout)
@@ -78,7 +77,7 @@ class ContentLearner:
     def header(self, name: str) -> Guess | None:
         """Return one of `records.headers`; None if nothing explains it."""
         found = [as_text(pair.record.headers.get(name)) or None for pair in self._pairs]
-        guess = self._finder.find(name, found, is_member=False)
+        guess = self._source(name, found, is_member=False)
         return guess or self._without_source(name, found, is_member=False)
 
     def _embeds_payload(self) -> bool:
@@ -126,7 +125,7 @@ class ContentLearner:
         name = path[-1]
         if not can_be_named(name) or name == MERGED:
             self.unexplained.append(".".join(path))
-        elif guess := self._finder.find(name, found, is_member=True):
+        elif guess := self._source(name, found, is_member=True):
             yield _member_name(path), guess
         elif all(isinstance(value, dict) for value in found) and any(found):
             yield from self._members_below(path, found)
@@ -135,12 +134,23 @@ class ContentLearner:
         else:
             self.unexplained.append(".".join(path))
 
+    def _source(self, name: str, found: Sequence[Any], *, is_member: bool) -> Guess | None:
+        """A column that gives most values may go through a map that renames the others."""
+        guess = self._finder.find(name, found, is_member=is_member)
+        if guess and guess.unsure and self._finder.has_misses(guess, found, is_member=is_member):
+            return map_guess(self._evidence, self._layout, found) or guess
+        return guess
+
     def _without_source(self, name: str, found: Sequence[Any], *, is_member: bool) -> Guess | None:
         present = [value for value in found if value is not None and value is not ABSENT]
         if not present:
             return self._always_null(name, is_member=is_member)
         made_up = self._sending_time(found, is_member=is_member) or _random_id(name, present)
-        return made_up or self._constant(found, present)
+        return (
+            made_up
+            or map_guess(self._evidence, self._layout, found)
+            or self._constant(found, present)
+        )
 
     def _always_null(self, name: str, *, is_member: bool) -> Guess:
         reason = "it has no value in any record"
@@ -152,16 +162,16 @@ class ContentLearner:
     def _sending_time(self, found: Sequence[Any], *, is_member: bool) -> Guess | None:
         zone = self._layout.timezone
         forms = time_forms(found, zone)
-        is_number = isinstance(found[0], JsonNumber)
-        if not forms or (is_member and is_number != forms[0]["as"].startswith("epoch")):
+        is_bare = isinstance(found[0], JsonNumber | list)
+        if not forms or (is_member and is_bare != forms[0]["as"].startswith(("epoch", "array"))):
             return None
         keys = {"from": EVENT_TIME, **forms[0]}
         stamps_ns = ((pair.record.timestamp_ms or 0) * _MS_NS for pair in self._pairs)
         times_ns = (time_ns(value, zone) or 0 for value in found)
         distances_ns = (abs(time - stamp) for time, stamp in zip(times_ns, stamps_ns, strict=True))
-        if max(distances_ns) <= _SENDING_NS:
+        if max(distances_ns) <= SENDING_MS * _MS_NS:
             return Guess(keys, "the poller's time of sending; bridge sends the event's own time")
-        if len(set(found)) == 1:  # a constant that only looks like a time
+        if len(set(map(json_text, found))) == 1:  # a constant that only looks like a time
             return None
         return Guess(keys, "no column has this time; bridge sends the event's own", unsure=True)
 

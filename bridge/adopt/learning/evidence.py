@@ -16,19 +16,17 @@ from bridge.errors import BridgeError
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.layouts import Layout
-from bridge.retry import attempts
 
-__all__ = ["Evidence", "SeenRows", "TopicSearch"]
+__all__ = ["MIN_WHOLE_PAIRS", "Evidence", "SeenRows", "TopicSearch"]
 
-_WATCH_PAUSE_S: Final = 0.05
 _READ_LIMIT_S: Final = 10.0
 _RARE_LIMIT_S: Final = 5.0
 _MAX_ROWS: Final = 10_000
-_MAX_ROW_BYTES: Final = 64 * 2**20
+_MAX_ROW_BYTES: Final = 3 * 2**20
 _BATCH_PARTITIONS: Final = 1_000
 """The partitions that one step of the search reads."""
 
-_MIN_WHOLE_PAIRS: Final = 5
+MIN_WHOLE_PAIRS: Final = 5
 """An unnamed topic needs a distinctive pair or so many whole ones, as short payloads recur."""
 
 _MAX_NAMES: Final = 200
@@ -69,14 +67,11 @@ class SeenRows:
 
     def __init__(self, database: DatabaseSurvey, table: TableFacts, layout: Layout) -> None:
         self._table = table
-        # A time in JSON cannot be sorted by.
-        time_column = layout.timestamp if layout.timestamp in table.columns else None
-        self._read = partial(database.newest_rows, table, layout.id or time_column)
-        self._read_others = partial(database.rows_of_other_kinds, table, layout.id or time_column)
+        self._read = partial(database.newest_rows, table, layout)
+        self._read_others = partial(database.rows_of_other_kinds, table, layout)
         kinds = (layout.tag_column, layout.event_type)
         self._kind_columns = [name for name in table.columns if name in kinds]
         self._older: set[tuple[object, ...]] = set()
-        self._key = sorted(table.unique[0] if table.unique else table.columns)
         self._rows: dict[tuple[object, ...], SampledRow] = {}
         self._present: set[tuple[object, ...]] = set()
         self._bytes = 0
@@ -94,21 +89,19 @@ class SeenRows:
 
     def refresh(self) -> bool:
         """Read the newest rows again; return whether that has changed what is known."""
-        rows = self._by_key(self._read())
-        changed = {key: row for key, row in rows.items() if self._rows.get(key) != row}
+        rows = self._read()
+        self._present = set(self._by_key(rows))
+        return self.add(rows)
+
+    def add(self, rows: Sequence[SampledRow]) -> bool:
+        """Keep rows, or their newer states; return whether that has changed what is known."""
+        by_key = self._by_key(rows)
+        changed = {key: row for key, row in by_key.items() if self._rows.get(key) != row}
         for key, row in changed.items():
             if key in self._rows or not self._is_full:
+                self._bytes += 0 if key in self._rows else _size_of(row)
                 self._rows[key] = row
-                self._bytes += sum(len(value or "") for value in row.values())
-        self._present = set(rows)
         return bool(changed)
-
-    def watch(self, seconds: float) -> None:
-        """Read at least once, and go on, to see rows between their commit and their deletion."""
-        for _ in attempts(Deadline(seconds), _WATCH_PAUSE_S):
-            self.refresh()
-            if self._is_full:
-                break
 
     def add_rare_kinds(self) -> bool:
         """Add older rows of the types that the newest lack; return False if some may be missing.
@@ -130,7 +123,7 @@ class SeenRows:
         return False
 
     def _by_key(self, rows: Sequence[SampledRow]) -> dict[tuple[object, ...], SampledRow]:
-        return {tuple(row[name] for name in self._key): row for row in rows}
+        return {self._table.key_of(row): row for row in rows}
 
     @property
     def _is_full(self) -> bool:
@@ -247,6 +240,10 @@ class TopicSearch:
         yield from dict.fromkeys(self._gaps)
 
 
+def _size_of(row: SampledRow) -> int:
+    return sum(len(value or "") for value in row.values())
+
+
 def _names_by_column(table: TableFacts) -> dict[str, set[str]]:
     """Return the values of the columns that may name a topic."""
     columns = (name for name, facts in table.columns.items() if facts.kind in ("text", "enum"))
@@ -275,7 +272,7 @@ def _batches(names: Sequence[str], partitions: Mapping[str, int]) -> Iterator[li
 
 def _is_beyond_chance(pairs: Sequence[Pair]) -> bool:
     rows = {pair.row_number for pair in pairs if pair.is_whole}
-    return len(rows) >= _MIN_WHOLE_PAIRS or any(pair.is_distinctive for pair in pairs)
+    return len(rows) >= MIN_WHOLE_PAIRS or any(pair.is_distinctive for pair in pairs)
 
 
 def _original_topics(by_topic: Mapping[str, Sequence[Pair]], named: Collection[str]) -> list[str]:

@@ -15,7 +15,7 @@ from bridge.adopt.learning.proof import differing_headers
 from bridge.adopt.learning.routing import key_columns, partitioner_guess, topic_rule
 from bridge.adopt.learning.sent_mark import needs_cut_over, sent_mark
 from bridge.adopt.learning.sources import can_be_named, proved
-from bridge.adopt.learning.times import zone_guess
+from bridge.adopt.learning.times import record_time_guess, zone_guess
 from bridge.config.shape import PartKeys, layout_violations, name_violations
 from bridge.kafka.canonical_content import is_trace_header
 from bridge.layouts import Layout, reference
@@ -23,7 +23,7 @@ from bridge.layouts import Layout, reference
 __all__ = ["Learned", "learn"]
 
 _TAG_KEYS: Final = ("tags", "tags_column", "tags_format", "tags_path")
-_HEADER_KEYS: Final = ("event_type", "headers", "metadata", "content_type")
+_HEADER_KEYS: Final = ("event_type", "headers", "content_type")
 _DEFAULT_FORMS: Final = {"iso": {"digits": 3, "zone": "Z"}, "sql": {"digits": 0, "zone": "none"}}
 
 
@@ -60,9 +60,12 @@ class _Learner:
         self._learn_topic()
         self._learn_key()
         self._learn_partitioner()
+        self._drop_guessed_headers()
         self._learn_metadata()
         self._learn_headers()
         self._unmark_own_headers()
+        if record_time := record_time_guess(self._evidence, self._layout):
+            self._revise(record_time=record_time)
         self._caveats += self._unseen()
         return Learned(self._proposal, self._caveats)
 
@@ -89,6 +92,10 @@ class _Learner:
         }
         columns["sent"] = sent_mark(self._evidence, self._layout)
         self._revise(keys=keys, columns=columns)
+        sent, may_clean_up = columns["sent"], self._proposal.delete_after_ms is not None
+        if sent.value is False and sent.proved and may_clean_up:
+            reason = "deletes each published row, as the poller did"
+            self._revise(keys=keys | {"delete_after_ms": Guess(0, reason)})
         layout = self._layout
         if needs_cut_over(columns["sent"]) and layout.identity not in (None, *layout.headers):
             reason = "with the row's id in each record, a repair repeats none of the poller's"
@@ -152,6 +159,31 @@ class _Learner:
             self._revise(topics=self._proposal.topics | {"partitioner": guess})
         else:
             self._caveats.append("No partitioner of bridge's puts the keys where the poller has.")
+
+    def _drop_guessed_headers(self) -> None:
+        """Send no column that the records lack, except the row's id. Later steps add the others."""
+        layout, sent = (
+            self._layout,
+            {name for pair in self._evidence.pairs for name in pair.record.headers},
+        )
+        has_traces = any(map(is_trace_header, sent))
+
+        def is_kept(name: str) -> bool:
+            return name in sent or (has_traces and is_trace_header(name))
+
+        columns = dict(self._proposal.columns)
+        reason = "the poller's records do not have it"
+        if layout.metadata:
+            columns["metadata"] = Guess(False, reason)
+        if not has_traces:
+            columns.pop("trace_context", None)
+        own = (layout.identity, layout.id, columns.get("trace_context", Guess(None)).value)
+        kept = [name for name in layout.headers if name in own or is_kept(reference(name).header)]
+        if kept != list(layout.headers):
+            columns["headers"] = Guess(kept, "without the columns that the poller's records lack")
+        placed = self._proposal.records.get("headers", {})
+        headers = {name: guess for name, guess in placed.items() if is_kept(name)}
+        self._revise(columns=columns, records={**self._proposal.records, "headers": headers})
 
     def _learn_metadata(self) -> None:
         """Find a column whose members are headers, which may have other names in each row."""

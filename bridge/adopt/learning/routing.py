@@ -10,6 +10,7 @@ from bridge.adopt.discover.guessing import Guess, Guesses, bookkeeping_columns, 
 from bridge.adopt.discover.tables import key_text, text_at
 from bridge.adopt.learning.documents import as_text
 from bridge.adopt.learning.evidence import Evidence
+from bridge.adopt.learning.maps import resembles
 from bridge.adopt.learning.sources import SourceFinder, can_be_named, proved
 from bridge.core.model.partitioners import KEY_HASHES
 from bridge.envelope.topic_names import escape_tag
@@ -36,10 +37,14 @@ def topic_rule(evidence: Evidence, layout: Layout) -> TopicRule | None:
     for source, topics in maps.items():
         template = _template(topics)
         # With one topic, `order` and `order-events` may be a rule or a coincidence.
-        if template and (template == "{tag}" or not is_one_topic or names_topic(source)):
+        if template and (not is_one_topic or (names_topic(source) and template == "{tag}")):
             return _by_template(evidence, source, template)
-    if is_one_topic and not any(map(names_topic, maps)):
-        return _one_topic(evidence, layout, maps)
+    if is_one_topic:
+        maps = {
+            name: maps[name] for name in maps if _may_decide(evidence, layout, name, maps[name])
+        }
+        if not maps:
+            return _one_topic(evidence)
     if not maps:
         return None
     # The coarsest column covers the most rows that have no record yet.
@@ -88,39 +93,37 @@ def _template(topics: Mapping[str, str]) -> str | None:
 def _by_template(evidence: Evidence, source: str, template: str) -> TopicRule:
     records, unseen = len(evidence.pairs), evidence.unseen_values(source)
     name = proved(template, records)
-    if len(evidence.record_counts) == 1 and not (names_topic(source) and template == "{tag}"):
-        reason = f"all records are in one topic, so the poller may not choose it by {source}"
-        name = Guess(template, reason, unsure=True)
-    elif unseen and not names_topic(source):
+    if unseen and not names_topic(source):
         name = Guess(template, _UNSEEN, unsure=True, seen=unseen)
     return TopicRule({"tags_column": proved(source, records)}, {"name": name})
 
 
-def _one_topic(
-    evidence: Evidence, layout: Layout, maps: Mapping[str, Mapping[str, str]]
-) -> TopicRule:
-    [topic], records = evidence.record_counts, len(evidence.pairs)
-    unseen = evidence.unseen_values(layout.tag_column) or evidence.unseen_values(layout.event_type)
-    caveats = [_UNSEEN] if unseen else []
-    for source, topic_by_value in maps.items():
-        if template := _template(topic_by_value):
-            caveats.append(f'or `tags_column: {source}` with `name: "{template}"` in topics')
-    unsure = Guess(topic, "; ".join(caveats), unsure=True, seen=unseen)
-    tags = unsure if caveats else proved(topic, records)
+def _may_decide(evidence: Evidence, layout: Layout, source: str, topics: Mapping[str, str]) -> bool:
+    """Return whether another value might go elsewhere, although all records are in one topic."""
+    if all(resembles(value, topic) for value, topic in topics.items()) or names_topic(source):
+        return True
+    if source not in (layout.tag_column, layout.event_type):
+        return False
+    is_only_kind = source == layout.tag_column and len(topics) == 1
+    return is_only_kind or bool(evidence.unseen_values(source))
+
+
+def _one_topic(evidence: Evidence) -> TopicRule:
+    [topic] = evidence.record_counts
     topics = {"name": Guess("{tag}")}
     if escape_tag(topic) != topic:
         topics["map"] = Guess({topic: topic})
-    return TopicRule({"tags": tags}, topics)
+    return TopicRule({"tags": proved(topic, len(evidence.pairs))}, topics)
 
 
 def _by_map(evidence: Evidence, source: str, topics: Mapping[str, str]) -> TopicRule:
     records, unseen = len(evidence.pairs), evidence.unseen_values(source)
-    reason = f"the topic for a value of {source} that the map lacks"
-    if unseen:
-        reason += f"; {_UNSEEN}"
+    reason = f"a row with another {source} is parked until the map has its topic"
+    if len(evidence.record_counts) == 1:
+        reason += "; if all rows go to this one, name it as `tags` in place of `tags_column`"
     section = {
-        "name": Guess("{app}.{tag}", reason, unsure=True, seen=unseen),
         "map": proved(dict(sorted(topics.items())), records),
+        "mapped_only": Guess(True, reason, unsure=bool(unseen), seen=unseen),
     }
     return TopicRule({"tags_column": proved(source, records)}, section)
 
@@ -130,8 +133,7 @@ def key_columns(evidence: Evidence, layout: Layout, before: Guess | None) -> Gue
     pairs = evidence.pairs
     keyed = [pair for pair in pairs if pair.record.key]
     if not keyed:
-        value = before.value if before else list(layout.persistence_id)
-        return {"persistence_id": Guess(value, "the poller sends no key, so any will do")}
+        return _key_for_none(evidence, layout, before)
     if layout.binary_key:
         column = layout.persistence_id[-1]
         if all(key_text(pair.row[column]).encode() == pair.record.key for pair in keyed):
@@ -148,6 +150,24 @@ def key_columns(evidence: Evidence, layout: Layout, before: Guess | None) -> Gue
         "persistence_id": guess._replace(value=source),
         "key_format": Guess("text" if layout.binary_key else None),
         "optional_key": Guess(True if may_be_null and layout.identity else None),
+    }
+
+
+def _key_for_none(evidence: Evidence, layout: Layout, before: Guess | None) -> Guesses:
+    """A key keeps an entity's events in order, but must not publish what the records lack."""
+    is_sent_anyway = all(
+        (text_at(pair.row, name) or "") in (as_text(pair.record.value) or "")
+        for pair in evidence.pairs
+        for name in layout.persistence_id
+    )
+    if is_sent_anyway or layout.identity is None:
+        value = before.value if before else list(layout.persistence_id)
+        return {"persistence_id": Guess(value, "the poller sends no key, so any will do")}
+    reason = f"the poller sends no key; {listed(layout.persistence_id)} would keep an order"
+    return {
+        "persistence_id": Guess(layout.identity, reason),
+        "key_format": Guess("text" if layout.binary_key else None),
+        "optional_key": Guess(None),
     }
 
 

@@ -7,13 +7,12 @@ from typing import Any, Final, NamedTuple
 
 from bridge.adopt.discover.guessing import Guess, bookkeeping_columns, mark_columns, status_columns
 from bridge.adopt.discover.poller import named_marks, sent_rows
+from bridge.adopt.discover.unfit_rows import WAITING
 from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.sources import MAJORITY, can_be_named, proved
 from bridge.layouts import Layout
 
 __all__ = ["needs_cut_over", "sent_mark"]
-
-_WAITING: Final = "(?i)0|new|pending|created|ready|waiting|open|queued|init(ial)?|un.*|not.*"
 
 _CUT_OVER: Final = (
     "the poller leaves sent rows as they are, so it keeps a last id or time: stop it, and run "
@@ -76,7 +75,7 @@ def _unnamed_marks(evidence: Evidence, layout: Layout) -> Iterator[tuple[str, An
     coded = [name for name in mark_columns(table) if table.columns[name].kind != "time"]
     for column in (*status_columns(table), *coded):
         [(usual, _)] = Counter(pair.row[column] for pair in evidence.pairs).most_common(1)
-        if isinstance(usual, str) and usual.isprintable() and not re.fullmatch(_WAITING, usual):
+        if isinstance(usual, str) and usual.isprintable() and not re.fullmatch(WAITING, usual):
             yield column, {column: [usual]}
     # A lock or the time of an attempt is also set in a row that has failed.
     unusable = {*layout.names, *bookkeeping_columns(table)}

@@ -117,6 +117,11 @@ class SourceFinder:
             caveats.append("no record shows whether NULL gives null or no member (omit_null)")
         return Guess(keys, "; ".join(caveats), unsure=True) if caveats else proved(keys, best.hits)
 
+    def has_misses(self, guess: Guess, found: Sequence[Any], *, is_member: bool) -> bool:
+        """Return whether a result of `find` fails for some pairs."""
+        expected = [_expected_text(value, is_member=is_member) for value in found]
+        return bool(self._tried(guess.value, expected, is_member=is_member).misses)
+
     def empty_column(self, name: str) -> str | None:
         """Return the column of a similar name that is NULL in each pair, if there is one."""
         for column in self._columns:

@@ -15,8 +15,12 @@ from bridge.adopt.learning.learn import Learned, learn
 from bridge.adopt.learning.proof import TopicProof, prove
 from bridge.adopt.learning.sent_mark import needs_cut_over
 from bridge.adopt.learning.topic_survey import TopicSurvey
+from bridge.adopt.shadow.comparison import ShadowReport
+from bridge.adopt.shadow.feed import open_feed
+from bridge.adopt.shadow.run import ShadowRun, WatchProgress, first_rows
 from bridge.config.env_source import read_environment
 from bridge.errors import BridgeError, ConfigError
+from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.settings import READER_GROUP, KafkaSettings
 from bridge.kafka.factory import kafka_settings
 
@@ -44,12 +48,13 @@ class Search(NamedTuple):
     Attributes:
         environ: may hold the properties of a Kafka login.
         topics: read these and the ones that the rows name; without any, search all topics.
-        watch_s: first collect the table's rows for so long.
+        watch_s: follow the table and the topics for so long.
     """
 
     environ: Mapping[str, str]
     topics: Sequence[str] = ()
     watch_s: float = 0
+    progress: WatchProgress = lambda _: None
 
 
 class PollerComparison(NamedTuple):
@@ -59,6 +64,7 @@ class PollerComparison(NamedTuple):
         account: says which topics were read.
         proof: the result for each of the poller's topics; empty if no record has a row.
         caveats: differences and open questions that no key of the configuration is marked for.
+        shadow: the result of a watch, if it has shown a record of a row.
     """
 
     proposal: Proposal
@@ -66,6 +72,13 @@ class PollerComparison(NamedTuple):
     proof: Sequence[TopicProof] = ()
     caveats: Sequence[str] = ()
     next_steps: Sequence[str] = ()
+    shadow: ShadowReport | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether consumers would get other records."""
+        is_shadow_apart = self.shadow is not None and self.shadow.has_differences
+        return is_shadow_apart or any(proof.difference for proof in self.proof)
 
 
 def compare_with_poller(
@@ -81,13 +94,33 @@ def compare_with_poller(
     try:
         topics = TopicSurvey(_with_login(settings, search.environ))
         rows = SeenRows(database, proposal.table, layout)
-        rows.watch(search.watch_s)
-        has_all_kinds = rows.add_rare_kinds()
-        payload = None if proposal.table.stand_in_payload else layout.payload
-        finder = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
-        evidence = finder.run(search.topics, searches_others=not search.topics)
+        if not search.watch_s:
+            return _compare(settings, proposal, search, rows, topics)
     except BridgeError as error:
         return PollerComparison(proposal, [f"None was read: {error.what}. {_remedy(error)}"])
+
+    # The first rows serve to learn. Then they and all later ones put the result to the test.
+    with open_feed(database, proposal.table, layout) as feed, topics:
+        topics.note_ends()
+        deadline = Deadline(search.watch_s)
+        rows.add(watched := first_rows(feed, deadline, search.progress))
+        found = _compare(settings, proposal, search, rows, topics)
+        if not found.proof:
+            return found._replace(account=[*found.account, *filter(None, [feed.limit])])
+        known = [proof.topic for proof in found.proof]
+        run = ShadowRun(found.proposal.config, JOURNAL, proposal.table, feed, topics, known)
+        return found._replace(shadow=run.run(deadline, search.progress, watched))
+
+
+def _compare(
+    settings: Settings, proposal: Proposal, search: Search, rows: SeenRows, topics: TopicSurvey
+) -> PollerComparison:
+    rows.refresh()
+    has_all_kinds = rows.add_rare_kinds()
+    layout = proposal.config.journals[JOURNAL].effective_layout
+    payload = None if proposal.table.stand_in_payload else layout.payload
+    finder = TopicSearch(topics, rows, payload, _SEARCH_LIMIT_S)
+    evidence = finder.run(search.topics, searches_others=not search.topics)
     account = list(evidence.account)
     if not evidence.partitions:
         account.append("The brokers list no topic that this client may see.")

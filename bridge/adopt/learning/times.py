@@ -7,15 +7,20 @@ from datetime import tzinfo
 from typing import Any, Final
 
 from bridge.adopt.discover.guessing import Guess, bookkeeping_columns
+from bridge.adopt.discover.tables import text_at
 from bridge.adopt.learning.documents import members_of, parsed, plain
 from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.pairing import Pair
 from bridge.config.shape import PartKeys
-from bridge.envelope.formats.exact_json import JsonNumber
+from bridge.envelope.formats.exact_json import JsonNumber, json_text
 from bridge.envelope.formats.shape_parts import EVENT_TIME
 from bridge.envelope.formats.time_forms import read_time_ns
+from bridge.layouts import Layout
 
-__all__ = ["time_forms", "time_ns", "zone_guess"]
+__all__ = ["SENDING_MS", "record_time_guess", "time_forms", "time_ns", "zone_guess"]
+
+SENDING_MS: Final = 60_000
+"""A time this close to a record's timestamp is the time of sending."""
 
 _EPOCH_STYLES: Final = {10: "epoch_s", 13: "epoch_ms", 16: "epoch_us", 19: "epoch_ns"}
 _ZONE: Final = re.compile(r"(Z|[-+][0-9]{2}:[0-9]{2})$")
@@ -28,9 +33,11 @@ _ZONE_PAIRS: Final = 20
 
 
 def time_ns(value: object, local_zone: tzinfo | None = None) -> int | None:
-    """Return the time in a string or number; None if it holds none."""
+    """Return the time in a string, a number or an array; None if it holds none."""
+    if not isinstance(value, str | JsonNumber | list):
+        return None
     try:
-        return read_time_ns(str(value), local_zone) if isinstance(value, str | JsonNumber) else None
+        return read_time_ns(_text(value), local_zone)
     except ValueError:
         return None
 
@@ -40,7 +47,7 @@ def time_forms(values: Sequence[object], local_zone: tzinfo | None) -> list[dict
     times = [time_ns(value, local_zone) for value in values]
     if not values or None in times:
         return []
-    texts = list(map(str, values))
+    texts = list(map(_text, values))
     found = []
     for keys in _possible_forms(texts[0]):
         form = PartKeys.model_validate({"from": EVENT_TIME, **keys}).time_form(local_zone)
@@ -51,7 +58,23 @@ def time_forms(values: Sequence[object], local_zone: tzinfo | None) -> list[dict
     return found
 
 
+def record_time_guess(evidence: Evidence, layout: Layout) -> Guess | None:
+    """Return `records.timestamp` if the records show that they do not have the event's time."""
+    for pair in evidence.pairs:
+        event_ns = time_ns(text_at(pair.row, layout.timestamp), layout.timezone)
+        if event_ns and abs(event_ns // 10**6 - (pair.record.timestamp_ms or 0)) > SENDING_MS:
+            return Guess("publish", "the poller's records have the time of sending", proved=True)
+    return None
+
+
+def _text(value: object) -> str:
+    return json_text(value) if isinstance(value, list) else str(value)
+
+
 def _possible_forms(text: str) -> Iterator[dict[str, Any]]:
+    if text.startswith("["):
+        yield {"as": "array"}
+        return
     whole, _, fraction = text.partition(".")
     digits = len(fraction) - len(fraction.lstrip("0123456789"))
     if whole.isdecimal():
@@ -100,4 +123,4 @@ def _offsets(pair: Pair, columns: Sequence[str]) -> Iterator[tuple[object, str, 
 
 
 def _is_local(time: object) -> bool:
-    return bool(_WITHOUT_ZONE.fullmatch(str(time)))
+    return isinstance(time, list) or bool(_WITHOUT_ZONE.fullmatch(str(time)))

@@ -20,6 +20,7 @@ from bridge.errors import shortened
 __all__ = [
     "JsonNumber",
     "are_json",
+    "is_deeper_than",
     "is_json",
     "json_text",
     "parse_json",
@@ -126,3 +127,14 @@ def write_json(value: object) -> bytes:
 def json_text(value: object) -> str:
     """Like `write_json`, but return a string, and also write a `JsonNumber`."""
     return _WRITER.encode(value)
+
+
+def is_deeper_than(levels: int, document: Any) -> bool:
+    """Return whether a parsed document has more levels, without a recursion."""
+    level: list[Any] = [[document]]
+    for _ in range(levels + 1):
+        inner = (item for items in level for item in items if type(item) in (dict, list))
+        level = [item.values() if type(item) is dict else item for item in inner]
+        if not level:
+            return False
+    return True

@@ -141,6 +141,8 @@ class PartWriter:
         try:
             found = self._read(values)
             return None if found is None else self._converted(found)
+        except UnencodableError:
+            raise
         except ValueError, OverflowError:
             raise self._misfit() from None
 
@@ -153,6 +155,8 @@ class PartWriter:
             if form is None:
                 return encode_basestring(found) if type(found) is str else json_text(found)
             text = self._converted(found)
+        except UnencodableError:
+            raise
         except ValueError, OverflowError:
             raise self._misfit() from None
         return encode_basestring(text) if self._is_string else text

@@ -40,12 +40,14 @@ class Marks(NamedTuple):
     Attributes:
         newest: the highest id or time of a marked row; 0 if there is none.
         other: a value of the column that is neither a mark nor false, zero or empty.
+        oldest_unsent: the lowest id or time of a row without the mark.
     """
 
     sent: int
     unsent: int
     newest: int
     other: str | None
+    oldest_unsent: int | None
 
 
 class OutboxTable(Protocol):

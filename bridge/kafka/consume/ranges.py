@@ -80,6 +80,7 @@ class RangeReader:
 
     Attributes:
         skipped: the partitions that `skip_unreadable` has left unfinished.
+        reached: the next offset of each partition of the latest read.
     """
 
     def __init__(
@@ -99,6 +100,7 @@ class RangeReader:
         self._bulk = bulk
         self._skip_unreadable = skip_unreadable
         self.skipped: set[PartitionId] = set()
+        self.reached: dict[PartitionId, int] = {}
         own = {**(_BULK_MEMORY if bulk else {}), **(properties or {})}
         own["throttle_cb"] = self._throttling = Throttling()
         if not committed_only:
@@ -128,7 +130,7 @@ class RangeReader:
             BridgeError: the limit has passed, or the brokers refuse the connection.
         """
         unread = {tp: end for tp, (start, end) in ranges.items() if start < end}
-        reached = {tp: ranges[tp][0] for tp in unread}
+        self.reached = reached = {tp: ranges[tp][0] for tp in unread}
         self._consumer.assign([TopicPartition(*tp, start) for tp, start in reached.items()])
         wait = BrokerWait(self._limit.seconds if self._limit else 0, self._settings)
         transient: KafkaError | None = None
@@ -151,7 +153,7 @@ class RangeReader:
                 if not at_eof and offset < end:
                     found.append((tp, offset, message))
                 # EOF has the offset of the next record. It passes markers and aborted records.
-                reached[tp] = offset if at_eof else offset + 1
+                reached[tp] = min(end, offset if at_eof else offset + 1)
                 if reached[tp] >= end or (at_eof and self._stop_at_eof):
                     del unread[tp]
                     if self._bulk:

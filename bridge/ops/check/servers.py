@@ -20,6 +20,7 @@ from bridge.admin.health.lag import open_journal_health, unpublished_rows
 from bridge.admin.health.slot import SWITCHOVER_HINT, retained_wal_problems, switchover_text
 from bridge.admin.install_remarks import placement
 from bridge.admin.topic_plan import TAG_ROWS
+from bridge.adopt.configured import table_risks
 from bridge.adopt.discover.differences import zone_problems
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
@@ -80,8 +81,9 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
 def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResult]:
     about = f"journal {context.name}"
     installer = context.open_installer()
-    if risks := risks_at_init(context.config, context.name):
-        yield result_of_error(about, risk_refusal(context.name, risks))
+    config, name = context.config, context.name
+    if risks := [*risks_at_init(config, name), *table_risks(config, name)]:
+        yield result_of_error(about, risk_refusal(name, risks))
     inspection = installer.inspect()
     yield from (result_of_finding(about, finding) for finding in inspection.findings)
     if any(finding.severity == "error" for finding in inspection.findings):

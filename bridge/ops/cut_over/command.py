@@ -1,22 +1,27 @@
 """Execute a cut-over, once the connector or the poller has stopped."""
 
 import time
-from contextlib import ExitStack
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
 from dataclasses import replace
 
 from bridge.admin.context import JournalContext
 from bridge.admin.cursor_reset import CursorReset
 from bridge.config import Config
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import POLLER_NOTE, CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import SetupError
+from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
+from bridge.journals.shared.trigger.renumbering import Renumbering
 from bridge.kafka.client.brokers import brokers_of
 from bridge.ops.cut_over.connector.plan import ConnectorPlan, connector_record
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
 from bridge.ops.cut_over.poller.detection import is_from_poller, named_topics
-from bridge.ops.cut_over.poller.plan import PollerPlan
+from bridge.ops.cut_over.poller.plan import PollerPlan, SecondPollerPlan
 from bridge.reconcile.topics import read_records
 from bridge.reconcile.verdict import IfUnknown
+from bridge.relay.take_over import TakeOver
 
 __all__ = ["CutOverCommand", "is_cut_over"]
 
@@ -32,6 +37,8 @@ def is_cut_over(config: Config, journal: str) -> bool:
     context = JournalContext(config, journal, brokers_of(config))
     found = CutOver.from_notes(context.ledger().notes)
     if found is None or not found.finished:
+        return False
+    if _is_handed_back(context, [stored.cursor for stored in context.cursors()]):
         return False
     return connector_record(context, found) is None
 
@@ -67,19 +74,17 @@ class CutOverCommand(CursorReset):
         backfill = config.journals[journal].start == "beginning"  # the context has another `start`
         super().__init__(_reading_everything(config, journal), journal, needs_old_rows=backfill)
         ledger = self._context.ledger()
-        if self._cursors and CutOver.from_notes(ledger.notes) is None:
+        self._is_second = _is_handed_back(self._context, self._cursors)
+        if self._cursors and not self._is_second and CutOver.from_notes(ledger.notes) is None:
             raise refusal(
                 journal,
                 "it has cursors already, so a relay or `bridge cursors reanchor` has run",
                 "a cut-over comes before the relay's first start. If the relay has published "
                 f"nothing that you need, delete the topics {config.app}--{journal}--*",
             )
-        choices = Choices(past_init, if_unknown, backfill, accept_differences)
-        self._plan = self._make_plan(ledger, choices)
-        with ExitStack() as on_failure:
-            on_failure.callback(self.close)
-            self._plan.compare()
-            on_failure.pop_all()
+        self._ledger = ledger
+        self._choices = Choices(past_init, if_unknown, backfill, accept_differences)
+        self._compare()
         self._quiet_until = time.monotonic() + quiet_period_s
         self.report = self._plan.report
         self.producer = self._plan.producer
@@ -99,6 +104,10 @@ class CutOverCommand(CursorReset):
             BridgeError: a step failed; running the command again resumes there.
         """
         self.check()
+        if self._is_second and self._raise_trigger_numbers():
+            self.close()
+            self._compare()
+            self._plan.require_safe()
         origin = {POLLER_NOTE: b"true"} if isinstance(self._plan, PollerPlan) else {}
         self._begin(origin | self._plan.cut_over.notes())
         # That has fenced any other copy of this command, whose records the plan would lack.
@@ -117,8 +126,28 @@ class CutOverCommand(CursorReset):
         """Delete the temporary index."""
         self._plan.close()
 
+    def _compare(self) -> None:
+        self._plan = self._make_plan(self._ledger, self._choices)
+        with ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            self._plan.compare()
+            on_failure.pop_all()
+
+    def _raise_trigger_numbers(self) -> bool:
+        """A new trigger counts from 1, and a projection would take its events for duplicates."""
+        config, name = self._context.config, self._context.name
+        if not trigger_numbers_events(config, name) or renumbering_of(config, name):
+            return False
+        if state := open_outbox_state(config, name):
+            with closing(state):
+                state.renumber(Renumbering(offset=time.time_ns() // 1_000))
+        return True
+
     def _make_plan(self, ledger: ParkedLedger, choices: Choices) -> CutOverPlan:
         context, start = self._context, self._start.cursor
+        if self._is_second:
+            named = named_topics(context, start)
+            return SecondPollerPlan(context, start, ledger, choices, named)
         if context.journal.replaces_poller_without_mark:
             named = named_topics(context, start)
             if is_from_poller(context, ledger.notes, named):
@@ -130,6 +159,11 @@ class CutOverCommand(CursorReset):
             topic, partition, offset = at
             what = f"the {self.producer} {why}: it has just written {topic}[{partition}]@{offset}"
             raise refusal(self._context.name, what, _STOP_IT.format(self.producer))
+
+
+def _is_handed_back(context: JournalContext, cursors: Sequence[Cursor]) -> bool:
+    take_over = TakeOver(context.config, context.name, context.brokers)
+    return context.journal.replaces_poller_without_mark and take_over.is_handed_back(cursors)
 
 
 def _reading_everything(config: Config, name: str) -> Config:

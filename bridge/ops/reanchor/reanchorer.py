@@ -17,9 +17,11 @@ from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import persistence_id_text
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
+from bridge.envelope.cut_over import POLLER_NOTE
 from bridge.envelope.lost_events import LostEvent, given_up_note
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
+from bridge.errors import OperatorError
 from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
 from bridge.ops.reanchor.diff import TopicDiff
@@ -28,6 +30,7 @@ from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.verification.run import verify
 from bridge.relay.clean_up_proof import revoke_proofs
+from bridge.relay.take_over import TakeOver
 
 __all__ = ["Reanchorer"]
 
@@ -111,9 +114,10 @@ class Reanchorer(CursorReset):
         self._drops_events = drop_events
         self._reads_log = self._context.journal.ordering in {"wal", "binlog"}
         self._or_marked = " or marked" if self._context.journal.effective_layout.sent else ""
-        self._log_loss = (
-            find_log_loss(self._context, self._cursors) if self._reads_log else LogLoss()
-        )
+        # Between two installations the events were the poller's to send, so no gap is a loss.
+        self._follows_poller = self._is_second_hand_over()
+        may_lack_log = self._reads_log and not self._follows_poller
+        self._log_loss = find_log_loss(self._context, self._cursors) if may_lack_log else LogLoss()
         lacks_log = self._log_loss.gap is not None
         self._marked_rows = describe_marked_rows(self._context) if lacks_log else []
         self._comparison = self._compare(report)
@@ -189,12 +193,29 @@ class Reanchorer(CursorReset):
             installer.renew_backfill()
             installer.accept_log_gap()
 
+    def _is_second_hand_over(self) -> bool:
+        """Raise `OperatorError` if it is one, and would repeat rows that the poller has sent."""
+        context = self._context
+        take_over = TakeOver(context.config, context.name, context.brokers)
+        if not take_over.is_handed_back(self._cursors):
+            return False
+        if context.journal.replaces_poller_without_mark and POLLER_NOTE in context.ledger().notes:
+            raise OperatorError(
+                f"journal {context.name}: its poller has run again, and leaves its sent rows in "
+                "the table, so a re-anchoring would repeat them",
+                "run `bridge cut-over`, with the poller stopped",
+                code="reanchor-refused",
+            )
+        take_over.require_stopped_poller()
+        return True
+
     def _unseen(self) -> list[str]:
         """Describe the events that this re-anchoring cannot read."""
         unseen = [*self._log_loss.lines(), *self._marked_rows]
-        if self._context.journal.is_outbox_from_log and not self._is_first_start():
+        is_from_log = self._context.journal.is_outbox_from_log
+        if is_from_log and not (self._follows_poller or self._is_first_start()):
             unseen = unseen or [_NOT_RECOVERED]
-        if self._comparison.trigger.is_reinstalled:
+        if self._comparison.trigger.is_reinstalled and not self._follows_poller:
             unseen.append(_WITHOUT_TRIGGER.format(or_marked=self._or_marked))
         topics = (topic for cursor in self._cursors for topic in cursor.topics)
         is_deleted = any(

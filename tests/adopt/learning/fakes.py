@@ -14,6 +14,7 @@ from bridge.adopt.learning import take_over
 from bridge.config import Config
 from bridge.config.load import load_config
 from bridge.core.model.partitioners import KEY_HASHES
+from bridge.errors import SetupError
 from bridge.kafka.consume.ranges import LogRecord
 
 BROKERS = "127.0.0.1:9092"
@@ -81,10 +82,10 @@ class _Database:
     def sampled(self, facts):
         return replace(facts, rows=self._table.rows[::-1][:20])
 
-    def newest_rows(self, _facts, _newest_by):
+    def newest_rows(self, _facts, _layout):
         return self._table.rows[::-1]
 
-    def rows_of_other_kinds(self, _facts, _newest_by, _known):
+    def rows_of_other_kinds(self, _facts, _layout, _known):
         return ()
 
     def obstacles(self, _facts):
@@ -104,6 +105,7 @@ class Discovered(NamedTuple):
     yaml: str
     notes: str
     config: Config
+    error: SetupError | None
 
     @property
     def journal(self):
@@ -125,6 +127,12 @@ class Discovered(NamedTuple):
         assert [row.problem for row in encoded if row.problem] == []
         return [record for row in encoded for record in row.records]
 
+    def problems(self, rows):
+        """Return why rows would be parked."""
+        return [
+            str(row.problem).partition("cannot be sent: ")[2] for row in self._encoded(rows, {})
+        ]
+
     def _encoded(self, rows, partitions):
         return encoded_rows(self.config, "outbox", self.table, rows, partitions)
 
@@ -138,7 +146,8 @@ def discover(monkeypatch, folder, table, sent, partitioner="murmur2", **options)
     found = run.discover_config(
         url, BROKERS, app=None, table=None, helm=False, environ={}, **options
     )
-    assert found.error is None
+    # A proof that fails is an error, and nothing else is.
+    assert (found.error is not None) == ("first difference" in "\n".join(found.notes)), found.error
     (folder / "bridge.yaml").write_text(found.yaml)
     config = load_config(folder / "bridge.yaml", {})
-    return Discovered(table, found.yaml, "\n".join(found.notes), config)
+    return Discovered(table, found.yaml, "\n".join(found.notes), config, found.error)

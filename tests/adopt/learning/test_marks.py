@@ -84,7 +84,7 @@ def test_an_event_type_without_a_record_keeps_the_marks(run):
     facts = outbox(30, row(31, "Refunded", "new"))
     found = run(facts, lambda row: bare(row, headers={"class": "shop.Paid"}))
     assert found.marks == [
-        "tags",
+        "topics.mapped_only",
         "records.headers.class",
         "No record shows what the poller sends for Refunded.",
     ]
@@ -183,7 +183,7 @@ def test_a_column_of_headers_is_found_under_any_name(run):
     rows = [[*row(n), {f"h{n % 3}": f"v{n}"}] for n in range(1, 31)]
     facts = table("outbox", f"{COLUMNS} extras:json", *rows)
     found = run(facts, lambda row: bare(row, headers=json.loads(row["extras"])))
-    assert (found.journal.columns.metadata, found.journal.records) == ("extras", None)
+    assert (found.journal.columns.metadata, found.journal.records.headers) == ("extras", {})
 
 
 @pytest.mark.parametrize(
@@ -216,13 +216,16 @@ def test_a_payload_of_bytes_is_embedded_in_base64(run):
 
 def test_an_envelope_that_would_lack_the_payload_is_not_proposed(run):
     found = _with_bytes(run, lambda row: {"id": row["event_id"], "data": row["payload"].hex()})
-    assert (found.journal.records, "payload" in found.marks) == (None, True)
+    assert (found.journal.records.value, "payload" in found.marks) == ({}, True)
 
 
-def test_a_topic_that_contains_the_only_aggregate_type_is_marked(run):
+def test_a_topic_that_contains_the_only_aggregate_type_gets_no_other(run):
     facts = table("outbox", f"{COLUMNS} aggregate_type", *([*row(n), "order"] for n in range(30)))
     found = run(facts, lambda row: bare(row, topic="order.events"))
-    assert 'UNSURE: or `tags_column: aggregate_type` with `name: "{tag}.events"`' in found.yaml
+    assert found.journal.topics.map == {"order": "order.events"}
+    assert found.problems([{**facts.rows[0], "aggregate_type": "booking"}]) == [
+        "topics.map lacks its tag 'booking'"
+    ]
 
 
 def test_a_stored_trace_context_is_sent_in_place_of_the_pollers_span(run):

@@ -109,3 +109,22 @@ LATERAL (VALUES
    'connect as a superuser, or as the provider''s administrator')
 ) AS checks (blocks, is_grant, applies, remedy)
 WHERE n.nspname = :schema AND c.relname = :table AND applies
+
+-- name: create_temporary_slot
+-- A frozen process must not retain WAL, so an idle session ends. That setting needs PostgreSQL 14.
+SELECT pg_catalog.pg_create_logical_replication_slot(:slot, 'test_decoding', temporary => true),
+       (SELECT set_config(name, '5min', false) FROM pg_catalog.pg_settings
+        WHERE name = 'idle_session_timeout')
+
+-- name: inserts
+-- The columns of each insert into the table or a partition, and NULL for any other change.
+WITH whole (oid) AS (SELECT (quote_ident(:schema) || '.' || quote_ident(:table))::regclass),
+     beginnings (beginning) AS MATERIALIZED (
+       SELECT 'table ' || quote_ident(nspname) || '.' || quote_ident(relname) || ': INSERT: '
+       FROM whole, pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+       WHERE c.oid = whole.oid OR c.oid IN (SELECT relid FROM pg_partition_tree(whole.oid)))
+SELECT (SELECT substr(data, length(beginning) + 1) FROM beginnings WHERE starts_with(data, beginning))
+FROM pg_catalog.pg_logical_slot_get_changes(:slot, NULL, :changes, 'skip-empty-xacts', '1')
+
+-- name: array_as_json
+SELECT to_json(CAST(:array AS text[]))::text

@@ -1,7 +1,7 @@
 """Format ``avro`` with schemas: the JSON payload as a record of its event type."""
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final
+from typing import Final
 
 from bridge.core.model.rows import JournalRow
 from bridge.documents import LimitError
@@ -11,7 +11,7 @@ from bridge.envelope.formats.avro.scalars import MismatchError
 from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.formats.avro.times import TimeRules
 from bridge.envelope.formats.base import Payload, RecordFormat, UnencodableError, Written
-from bridge.envelope.formats.exact_json import parse_json, write_json
+from bridge.envelope.formats.exact_json import is_deeper_than, parse_json, write_json
 from bridge.envelope.headers import DEFAULT_EVENT_TYPE
 from bridge.errors import shortened
 
@@ -51,8 +51,9 @@ class TypedAvroFormat(RecordFormat):
         schema, converter = self._converters.get(event_type) or self._compile(row, event_type)
         try:
             value = parse_json(payload)
-            if payload.count(b"{") + payload.count(b"[") > _MAX_DEPTH:
-                _require_shallow(value)
+            may_be_deep = payload.count(b"{") + payload.count(b"[") > _MAX_DEPTH
+            if may_be_deep and is_deeper_than(_MAX_DEPTH, value):
+                raise MismatchError(f"is nested too deeply: the limit is {_MAX_DEPTH} levels")
             datum = converter.convert(value)
         except MismatchError as e:
             raise UnencodableError(f"${e.path} {e} ({schema.name})") from None
@@ -81,13 +82,3 @@ class TypedAvroFormat(RecordFormat):
 def decode_typed(value: bytes, schema: AvroSchema) -> Payload:
     """Return a typed record as JSON. Raises ValueError if it is malformed."""
     return Payload(write_json(schema.read(datum_of(value))), "application/json")
-
-
-def _require_shallow(value: Any) -> None:
-    level: list[Any] = [[value]]
-    for _ in range(_MAX_DEPTH + 1):
-        inner = (item for items in level for item in items if type(item) in (dict, list))
-        level = [item.values() if type(item) is dict else item for item in inner]
-        if not level:
-            return
-    raise MismatchError(f"is nested too deeply: the limit is {_MAX_DEPTH} levels")

@@ -148,6 +148,11 @@ class RowExpressions:
         return fragment("wanted", column=self.column(name), value=literal(value))
 
     @property
+    def is_new_event(self) -> str:
+        """Whether an inserted row is an event that no poller has sent."""
+        return f"{self.is_event} AND NOT {self.is_sent}" if self._layout.sent else self.is_event
+
+    @property
     def sent_mark(self) -> str:
         """The column of `Layout.sent` as a string."""
         name = self._layout.sent.column if self._layout.sent else None

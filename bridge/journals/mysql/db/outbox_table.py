@@ -129,8 +129,8 @@ class MysqlOutboxTable(SqlOutboxTable[MysqlSession]):
         )
 
     def marks(self) -> Marks:
-        [(sent, unsent, newest, other)] = self._by_mark("marks")
-        return Marks(sent, unsent, int(newest), other)
+        [(sent, unsent, newest, other, oldest)] = self._by_mark("marks")
+        return Marks(sent, unsent, int(newest), other, None if oldest is None else int(oldest))
 
     def _overtaken(self) -> Sequence[tuple[Any, ...]]:
         return [tuple(map(decoded, row)) for row in self._by_mark("overtaken")]

@@ -112,7 +112,7 @@ def _copy(layout: Layout, row: RowExpressions, collation: str, on_repeat: str) -
         event_key=row.event_key,
         has_usable_key=row.has_usable_key,
         id_text=row.id_text,
-        is_event=row.is_event,
+        is_event=row.is_new_event,
         keep_both=_keep(row.id_text, row.payload),
         number=row.number,
         on_repeat=on_repeat,

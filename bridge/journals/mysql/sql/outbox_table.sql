@@ -30,7 +30,7 @@ STRAIGHT_JOIN {journal_table} AS raw FORCE INDEX ({key_index}) ON ({primary_key}
 -- name: marks
 SELECT COUNT(IF(is_sent, 1, NULL)), COUNT(IF(is_sent, NULL, 1)),
        COALESCE(MAX(IF(is_sent, moment, NULL)), 0),
-       MAX(IF(is_sent OR mark REGEXP {unmarked}, NULL, mark))
+       MAX(IF(is_sent OR mark REGEXP {unmarked}, NULL, mark)), MIN(IF(is_sent, NULL, moment))
 FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark} AS mark
       FROM {journal_table} AS raw) AS marked
 

@@ -138,8 +138,10 @@ class PostgresOutboxTable(SqlOutboxTable[_Conn]):
     def marks(self) -> Marks:
         with self._session() as conn:
             found = [_marks(conn, table)[0] for table in self._table.by_group]
-        sent, unsent, moments, others = zip(*found, strict=True)
-        return Marks(sum(sent), sum(unsent), max(moments), max(filter(None, others), default=None))
+        sent, unsent, moments, others, first_unsent = zip(*found, strict=True)
+        other = max(filter(None, others), default=None)
+        oldest = min((moment for moment in first_unsent if moment is not None), default=None)
+        return Marks(sum(sent), sum(unsent), max(moments), other, oldest)
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         with self._session() as conn:

@@ -30,6 +30,7 @@ __all__ = [
     "event_key",
     "invalid_text",
     "is_event",
+    "is_new_event",
     "is_sent",
     "journal_source",
     "key_stem",
@@ -231,6 +232,13 @@ def row_age(table: JournalTable) -> sql.Composable:
 def is_event(layout: Layout, raw: str) -> str:
     """Return the condition that the row aliased `raw` is an event."""
     return _dialect("").wanted(layout, raw)
+
+
+def is_new_event(layout: Layout, raw: str) -> str:
+    """Return the condition that an inserted row is an event, and that no poller has sent it."""
+    if layout.sent is None:
+        return is_event(layout, raw)
+    return f"{is_event(layout, raw)} AND NOT {is_sent(layout, raw)}"
 
 
 def is_sent(layout: Layout, raw: str) -> str:

@@ -13,6 +13,7 @@ from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.trigger_check import has_statement_trigger, may_miss_rows
+from bridge.journals.shared.poller_note import mark_of
 from bridge.layouts import FixedTags, TagColumn, TagTable
 from bridge.layouts.zones import offset_lists
 
@@ -167,12 +168,13 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
         "optional_key": layout.optional_key or None,  # equals a record without the key
         "key_format": "bytes" if layout.binary_key else None,
         "records": list(layout.placed) or None,
+        "sent": mark_of(layout.sent) or None,
     }
 
 
 def _statement(table: JournalTable, name: str, **more: sql.Composable) -> str:
     layout, functions = table.layout, FUNCTIONS[table.install]
-    copied = [*layout.names, layout.binary_payload] if table.install == "outbox" else []
+    copied = [*layout.stored_names, layout.binary_payload] if table.install == "outbox" else []
     values = {
         "trigger_names": sql.Literal(list(functions)),
         "function_names": sql.Literal(list(functions.values())),

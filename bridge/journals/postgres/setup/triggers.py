@@ -12,7 +12,7 @@ from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import COMMIT_TRIGGER
 from bridge.journals.postgres.db.table_expressions import (
     event_columns,
-    is_event,
+    is_new_event,
     key_stem,
     stem_range,
     stored_bytes,
@@ -139,7 +139,7 @@ def _copy_row(names: Names, traits: TableTraits, *, sees_moves: bool) -> str:
         names,
         "copy_row",
         number=number,
-        wanted=is_event(layout, "NEW"),
+        wanted=is_new_event(layout, "NEW"),
         assignments="\n    ".join(assignments),
         doubtful_key=_doubtful_key(names),
         usable_id=f"({columns['persistence_id']})",

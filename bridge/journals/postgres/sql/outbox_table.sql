@@ -26,7 +26,8 @@ ORDER BY conparentid, 2, 1
 -- name: marks
 SELECT count(*) FILTER (WHERE is_sent), count(*) FILTER (WHERE NOT is_sent),
        coalesce(max(moment) FILTER (WHERE is_sent), 0)::bigint,
-       max(mark) FILTER (WHERE NOT is_sent AND mark !~ {unmarked})
+       max(mark) FILTER (WHERE NOT is_sent AND mark !~ {unmarked}),
+       min(moment) FILTER (WHERE NOT is_sent)::bigint
 FROM (SELECT {is_sent} AS is_sent, {moment} AS moment, {mark}::text COLLATE "C" AS mark
       FROM {rows} AS raw) AS marked
 

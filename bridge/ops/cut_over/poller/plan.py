@@ -10,6 +10,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.journals.registry import open_outbox_table
+from bridge.kafka.canonical_content import is_trace_header
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal, spans_after
@@ -19,11 +20,15 @@ from bridge.ops.cut_over.rows import row_entries
 from bridge.reconcile.content import ContentRules, RelayRecords
 from bridge.reconcile.index import Index, RecordState, RowEntry
 from bridge.reconcile.journal_rows import id_column
-from bridge.reconcile.matchers.content import IS_FOREIGN, match_by_content
+from bridge.reconcile.matchers.content import IS_FOREIGN, add_messages, match_by_content
 from bridge.reconcile.placement import Placement
+from bridge.reconcile.topics import read_messages
 from bridge.relay.take_over import TakeOver
 
-__all__ = ["PollerPlan"]
+__all__ = ["PollerPlan", "SecondPollerPlan"]
+
+_NO_SOURCE = b""
+"""No journal has this ``ce_source``, so every record counts as another producer's."""
 
 _HARDLY_ANY = 10
 """With so many unmatched rows and unmatched records for each match, the shape is wrong.
@@ -162,6 +167,30 @@ class PollerPlan(CutOverPlan):
                 "name the poller's topic for them in topics.map. If it has really sent none of "
                 "them, add --accept-differences",
             )
+
+
+class SecondPollerPlan(PollerPlan):
+    """The plan after a return to the poller, for a new installation.
+
+    That has other sequence numbers than the first. So the first cut-over's result is void, and the
+    relay's earlier records are matched by their content, like the poller's.
+    """
+
+    def compare(self) -> None:
+        self._earlier = None
+        self._accepts_differences = self._choices.accept_differences
+        self._rules = self._rules._replace(is_ignored=_differs_between_installations)
+        super().compare()
+
+    def _add_records(self, index: Index, spans: OffsetRanges) -> None:
+        messages = read_messages(self._context.brokers.settings, spans)
+        is_comparison = index is self._index  # else it looks for the poller's later records
+        source = _NO_SOURCE if is_comparison else self._context.source
+        add_messages(index, messages, source, self._rules)
+
+
+def _differs_between_installations(header: str) -> bool:
+    return header.startswith(("ce_", "bridge_")) or is_trace_header(header)
 
 
 def _ids_in_table(

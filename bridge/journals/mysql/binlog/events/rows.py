@@ -76,12 +76,16 @@ RowImage = tuple[Sequence[LoggedColumn], bytes]
 
 
 class RowValues(NamedTuple):
-    """The values of a row's `columns`, which are those that the layout reads, and their bytes."""
+    """The values of a row's `columns`, which are those that the layout reads, and their bytes.
+
+    `is_sent`: it was inserted with a poller's mark.
+    """
 
     values: Sequence[Value]
     columns: Sequence[LoggedColumn]
     size: int
     image: RowImage | None = None
+    is_sent: bool = False
 
 
 class UpdatedValues(RowValues):
@@ -140,7 +144,12 @@ class RowDecoder:
         self._names = list(dict.fromkeys(name.lower() for name in copied or layout.names))
         self._addable = {name.lower() for name in layout.addable}
         self._table_columns = table_columns
-        self._unread = _UNREAD if copied else len(self._names)
+        # The mark follows the event's columns, unless it is one of them. A row may predate it.
+        self._mark = layout.sent
+        marks = [layout.sent.column.lower()] if layout.sent else []
+        self._read_names = list(dict.fromkeys([*self._names, *marks]))
+        self._mark_slot = self._read_names.index(marks[0]) if marks else 0
+        self._unread = _UNREAD if copied else len(self._read_names)
         self._columns: Sequence[LoggedColumn] = ()
         self._all_columns: Sequence[LoggedColumn] = ()
         self._kept_bytes = 0 if layout.sequence_nr else limits.payload_bytes + limits.metadata_bytes
@@ -205,7 +214,8 @@ class RowDecoder:
                 self._all_columns = logged
                 found = {column.name.lower(): column for column in logged}
                 self._columns = [found.get(name) or absent_column(name) for name in self._names]
-                integers = [at for at, column in enumerate(self._columns) if not column.has_length]
+                read = zip(slots, logged, strict=True)
+                integers = [at for at, column in read if not column.has_length]
             self._fields = plain_fields(logged, slots, integers=integers, unread=self._unread)
             self._described = (description, present)
 
@@ -258,7 +268,8 @@ class RowDecoder:
                 size, start = values[-1] - start, values[-1]
             if not (is_kept and fields):  # a converted value may be larger than the logged one
                 size = max(size, sum([len(value) for value in values if type(value) is bytes]))
-            rows.append(_new_values((values, self._columns, size, image)))
+            is_sent = self._mark is not None and self._mark.matches(values[self._mark_slot])
+            rows.append(_new_values((values, self._columns, size, image, is_sent)))
         return rows
 
     def _logged(self, columns: Sequence[LoggedColumn], present: int) -> list[LoggedColumn]:
@@ -274,9 +285,9 @@ class RowDecoder:
         return logged
 
     def _reader(self, column: LoggedColumn) -> tuple[int, ValueReader]:
-        if column.name.lower() not in self._names:
+        if column.name.lower() not in self._read_names:
             return self._unread, skipper(column)
-        at, limits = self._names.index(column.name.lower()), self._limits
+        at, limits = self._read_names.index(column.name.lower()), self._limits
         if not self._is_copied:
             limit = max(limits.payload_bytes, limits.metadata_bytes)
             return at, value_reader(column, limit, is_id=False)

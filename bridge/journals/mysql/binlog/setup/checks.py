@@ -17,7 +17,7 @@ from bridge.journals.ports.findings import Finding, error
 from bridge.journals.ports.risks import Risk
 from bridge.journals.shared.log.silence import LogSilence
 
-__all__ = ["check_dump", "check_log", "log_privileges", "retention_risks"]
+__all__ = ["check_dump", "check_log", "column_problem", "log_privileges", "retention_risks"]
 
 _NEEDED = {
     "log_bin": ("ON", "there is no binary log"),
@@ -123,17 +123,17 @@ def check_dump(session: MysqlSession, url: str, table: MysqlTable) -> Iterator[F
 
 
 def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
-    read = {name.lower() for name in copied_columns(table.layout) or table.layout.names}
+    read = {name.lower() for name in copied_columns(table.layout) or table.layout.stored_names}
     for name, column in columns(session, table.table).items():
         is_read = name.lower() in read
-        if problem := _column_problem(column, is_read=is_read, is_mariadb=session.is_mariadb):
+        if problem := column_problem(column, is_read=is_read, is_mariadb=session.is_mariadb):
             yield error(
                 f"{table.table}: column {name} {problem}, which is not read from the binary log",
                 "change the column, or use ordering gaps",
             )
 
 
-def _column_problem(column: MysqlColumn, *, is_read: bool, is_mariadb: bool) -> str | None:
+def column_problem(column: MysqlColumn, *, is_read: bool, is_mariadb: bool) -> str | None:
     """Values of other columns are skipped, so only their length must be known."""
     is_old = "mariadb-5.3" in column.declared
     is_old_fraction = is_old and "(" in column.declared

@@ -27,9 +27,9 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.log.silence import LogSilence
-from bridge.layouts import reference
+from bridge.layouts import Layout, reference
 
-__all__ = ["LogReader", "open_log", "pending_rows"]
+__all__ = ["LogReader", "open_log", "pending_rows", "server_log"]
 
 READ_S = 0.5
 """How long to wait for rows while the log holds only other tables' transactions."""
@@ -243,25 +243,12 @@ def open_log(
         silence: a relay's; a command waits longer.
         skipped: by default, the entries that `bridge init` has found unreadable.
     """
-    found = session.rows(load("binlog", "stored_name"), {"table": table.table})
-    if not found:
-        raise SetupError(
-            f"table {table.table} does not exist",
-            "run `bridge init`, or correct `table`",
-            code="journal-unfit",
-        )
-    [(database, name)], is_mariadb = found, session.is_mariadb
-    charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
-    names = partial(columns, session, table.table)
-    decoder = RowDecoder(
-        table.layout, table.table, limits.event, charsets, names, is_mariadb=is_mariadb
-    )
-    log = ServerLog(session, url, (database, name), decoder, silence or LogSilence(), table.table)
+    log = server_log(session, url, table.table, table.layout, limits, silence)
     if (event_id := table.layout.identity) and not reference(event_id).members:
-        log.replaced = ReplacedRows(event_id, charsets, is_mariadb=is_mariadb)
+        log.replaced = ReplacedRows(event_id, log.charsets, is_mariadb=session.is_mariadb)
     skipped = skipped or SkippedEntries.stored(session, table)
     transactions = Transactions(log, table.row_maker, limits, skipped)
-    decoder.later_renames = WeakMethod(transactions.later_renames)
+    log.decoder.later_renames = WeakMethod(transactions.later_renames)
     require_logged = partial(end_after, session, table.table)
     if copied_columns(table.layout):
         return LogReader(transactions, limits, require_logged, lambda rows, _: rows)
@@ -293,3 +280,28 @@ def pending_rows(
         while not reached:
             rows, position, reached = log.read(position, until)
             yield from rows
+
+
+def server_log(
+    session: MysqlSession,
+    url: str,
+    table: str,
+    layout: Layout,
+    limits: PageLimits,
+    silence: LogSilence | None = None,
+) -> ServerLog:
+    """Return the server's log, with a decoder for a table's rows."""
+    found = session.rows(load("binlog", "stored_name"), {"table": table})
+    if not found:
+        raise SetupError(
+            f"table {table} does not exist",
+            "run `bridge init`, or correct `table`",
+            code="journal-unfit",
+        )
+    [(database, name)], is_mariadb = found, session.is_mariadb
+    charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
+    names = partial(columns, session, table)
+    decoder = RowDecoder(layout, table, limits.event, charsets, names, is_mariadb=is_mariadb)
+    return ServerLog(
+        session, url, (database, name), decoder, silence or LogSilence(), table, charsets
+    )

@@ -84,6 +84,7 @@ class ServerLog:
     decoder: RowDecoder
     silence: LogSilence
     display_name: str
+    charsets: Mapping[int, str]
     replaced: ReplacedRows | None = None
 
     def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
@@ -367,8 +368,9 @@ class Transactions:
                 if number <= known:
                     continue
                 if isinstance(logged, RowValues):
-                    committed = _new_row((logged, committed_ms, (before, number)))
-                    yield committed, logged.size, taken, number
+                    if not logged.is_sent:
+                        committed = _new_row((logged, committed_ms, (before, number)))
+                        yield committed, logged.size, taken, number
                 else:
                     values, content = logged
                     raw = values + (before, number)  # noqa: RUF005 - faster than unpacking

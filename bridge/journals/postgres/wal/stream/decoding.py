@@ -45,6 +45,7 @@ _KEY_BYTES = 1_024
 _log = get_logger("bridge.journals")
 
 _HEX_PREFIX = 2
+_BOOLEANS = {b"t": "true", b"f": "false"}
 _NOTHING: Mapping[str, int] = {}
 
 
@@ -101,6 +102,7 @@ class _Plan(NamedTuple):
         binary: indexes of the columns that are printed in hexadecimal.
         names: the schema and the table, as the last two values of a journal of many tables.
         omitted: indexes of the logged columns that the copy of a parked row must not hold.
+        mark_slots: like `slots`, for the column of `Layout.sent` alone; none without that column.
     """
 
     slots: Sequence[int | None]
@@ -108,6 +110,8 @@ class _Plan(NamedTuple):
     binary: Sequence[int]
     names: Sequence[bytes] = ()
     omitted: frozenset[int] = frozenset()
+    mark_slots: Sequence[int | None] = ()
+    has_boolean_mark: bool = False
 
 
 _FOREIGN = _Plan((), (), ())
@@ -177,7 +181,7 @@ class Decoder:
     def decode(
         self, sort_key: tuple[int, int], row: Insert, *, keys_only: bool = False
     ) -> WalRow | None:
-        """Return the columns that are read; None for a row that is not the journal's.
+        """Return the columns that are read; None for a row that is not the journal's to publish.
 
         A huge value is not even copied.
         """
@@ -192,6 +196,8 @@ class Decoder:
         plan = self._plans.get(row.relation) or self._checked_plan(relation)
         if plan is _FOREIGN:
             self._foreign.add(row.relation)
+            return None
+        if plan.mark_slots and self._is_sent(row, plan):
             return None
         values, size = values_of(row, plan.slots, len(self._columns))
         if plan.names:
@@ -211,6 +217,13 @@ class Decoder:
         if left_out and self._keeps_rows and not keys_only:
             self._abridge(found, row, relation, plan)
         return found
+
+    def _is_sent(self, row: Insert, plan: _Plan) -> bool:
+        """Return whether a row was inserted with a poller's mark."""
+        [value], _ = values_of(row, plan.mark_slots, 1)
+        if value is None or (mark := self._table.layout.sent) is None:
+            return False
+        return mark.matches(_BOOLEANS[bytes(value)] if plan.has_boolean_mark else bytes(value))
 
     def _abridge(self, found: WalRow, row: Insert, relation: RelationMessage, plan: _Plan) -> None:
         if isinstance(plan.types, str):
@@ -355,6 +368,10 @@ class Decoder:
         omitted = frozenset(() if problem else (i for i, slot in enumerate(slots) if slot is None))
         found = problem or self._payload_problem(types) or tuple(types)
         plan = _Plan(slots, found, binary, names, omitted)
+        if (mark := self._table.layout.sent) and mark.column.encode() in logged:
+            at = logged.index(mark.column.encode())
+            is_boolean = logged_types[at] == "boolean"
+            plan = plan._replace(mark_slots=[*[None] * at, 0], has_boolean_mark=is_boolean)
         self._plans[relation.oid] = plan
         return plan
 

@@ -1,0 +1,165 @@
+"""Find the rows that a poller treats in a way in which a relay cannot.
+
+A relay publishes each row as it was inserted, as soon as it is committed. A poller may wait until a
+row is due, give it up, or send what a later UPDATE has written.
+"""
+
+import json
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+from bridge.admin.text import listed
+from bridge.adopt.discover.guessing import (
+    bookkeeping_columns,
+    mark_columns,
+    status_columns,
+    time_ms,
+)
+from bridge.adopt.discover.tables import SampledRow, TableFacts, plain_name, value_at
+from bridge.journals.ports.risks import Risk
+from bridge.layouts import Layout, SentMark, reference
+from bridge.layouts.marks import WHEN
+
+__all__ = ["WAITING", "due_columns", "held_rows", "row_risks"]
+
+WAITING: Final = "(?i)0|new|pending|created|ready|waiting|open|queued|init(ial)?|un.*|not.*"
+"""The statuses of a row that a poller has yet to send."""
+
+_UNDER_WAY: Final = (
+    "(?i)scheduled?|(re)?try.*|(in.?)?(progress|flight)|(process|send|publish|dispatch)ing"
+    "|claimed|locked|leased|enqueued|stored|saved|started|false"
+)
+_GIVEN_UP: Final = (
+    "(is|has)?(errored|failed|dead(letter(ed)?)?|dlq|cancell?ed|discarded|abandoned|givenup|gaveup"
+    f"|poison(ed)?|skipped|rejected|quarantined|parked|(on)?hold|held|paused|blocked){WHEN}*"
+)
+_ATTEMPTS: Final = ".*(attempt|retry|retries|tries).*"
+_DUE: Final = (
+    "(available|scheduled?|due|visible|eligible|ready|delay(ed)?|defer(red)?)"
+    "(at|on|for|from|after|until|time|date|ms|seconds)*|notbefore|enqueuetime"
+    "|(deliver|send|publish|process|dispatch|run|execute|fire)(at|after)(utc|ms)?"
+)
+_EXPIRY: Final = "expir|(?<!un)(?<!b)lock|(?<!re)lease|valid(?!from|after)|timeout|deadline|retain"
+_PAST: Final = "creat|add|updat|modif"
+_TIME_NAME: Final = ".*(at|on|for|from|after|until|time|date|stamp|ts|utc|ms|millis|epoch|eta)"
+_CLOCK_SKEW_MS: Final = 60_000
+_ZONES_APART_MS: Final = 26 * 3_600_000  # no two zones differ more
+
+
+def row_risks(table: TableFacts, layout: Layout, now_ms: int) -> list[Risk]:
+    """Return what the sampled rows show about the way in which an outbox table is used."""
+    if layout.is_event_store:
+        return []
+    risks = []
+    if due := [name for name in due_columns(table, layout, now_ms) if _delays(table, layout, name)]:
+        what = f"{listed(due)} may say when a row is due, but bridge publishes each row at once"
+        remedy = (
+            "keep delayed events in another table, let a job move each to the outbox when it is "
+            "due, and do the same with the rows that wait now"
+        )
+        risks.append(Risk("due-times", what, remedy))
+    payload = reference(layout.payload).column
+    if layout.id and table.rows and all(_holds_id(row, payload, layout.id) for row in table.rows):
+        what = (
+            f"{payload} holds the row's {layout.id}, so an UPDATE may fill it, but bridge "
+            "publishes the payload of the INSERT"
+        )
+        remedy = (
+            "let the application insert the complete payload. If it does, having taken the id from "
+            "the sequence first, nothing is wrong"
+        )
+        risks.append(Risk("updated-payload", what, remedy))
+    return risks
+
+
+def held_rows(table: TableFacts, mark: SentMark) -> Risk | None:
+    """Return the risk of unmarked rows that a poller would not send, by their status or a flag."""
+    unsent = [row for row in table.rows if not mark.matches(row.get(mark.column))]
+    if not (columns := list(_holding_columns(table, unsent, mark))):
+        return None
+    what = (
+        f"by {listed(columns)}, some unsent rows are not simply waiting: the poller may have given "
+        "them up, or they are cancelled or on hold, but bridge would publish them"
+    )
+    remedy = (
+        f"mark those that must stay unsent in {mark.column}, or add their status to "
+        "`columns.sent`; and set the others back to waiting"
+    )
+    return Risk("held-rows", what, remedy)
+
+
+def due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]:
+    """Yield the columns whose names or values suggest that rows are due later."""
+    marks, changing = mark_columns(table), bookkeeping_columns(table)
+    for name, facts in table.columns.items():
+        plain, values = plain_name(name), table.values(name)
+        if name in status_columns(table):
+            if any(re.match("(?i)delay|defer", value) for value in table.statuses(name)):
+                yield name
+        elif facts.kind in ("time", "integer") and re.fullmatch(_DUE, plain):
+            yield name
+        elif facts.kind == "time" or re.fullmatch(_TIME_NAME, plain):  # else it may be an id
+            # A time that says when something happened is more likely in another zone.
+            is_past = name in (layout.timestamp, *marks) or re.search(_PAST, plain)
+            limit_ms = now_ms + (_ZONES_APART_MS if is_past else _CLOCK_SKEW_MS)
+            is_future = any((time_ms(value) or 0) > limit_ms for value in values)
+            was_awaited = not (is_past or name in changing) and _was_awaited(table, layout, name)
+            if (is_future or was_awaited) and not re.search(_EXPIRY, plain):
+                yield name
+
+
+def _delays(table: TableFacts, layout: Layout, name: str) -> bool:
+    """Return False if the rows show that a due column is unused, or only spaces a row's retries."""
+    if name in status_columns(table) or name == layout.timestamp:
+        return True
+    counters = [other for other in table.columns if re.fullmatch(_ATTEMPTS, plain_name(other))]
+    counters = [other for other in counters if table.columns[other].kind == "integer"]
+    untried = [row for row in table.rows if all(row[other] in (None, "0") for other in counters)]
+    is_for_retries = name in bookkeeping_columns(table)
+    if not untried or (is_for_retries and not counters):
+        return not (counters or is_for_retries)
+    set_rows = (row for row in untried if row[name] not in (None, "0"))
+    # Without a time of its insert, nothing shows that a row was due at once.
+    return any(
+        _delay_ms(row, layout, name) not in range(-_ZONES_APART_MS, 1_000) for row in set_rows
+    )
+
+
+def _was_awaited(table: TableFacts, layout: Layout, name: str) -> bool:
+    """Return whether rows were due well after their insert, and each was sent only then."""
+    marks = [mark for mark in mark_columns(table) if table.columns[mark].kind == "time"]
+    delayed = [row for row in table.rows if (_delay_ms(row, layout, name) or 0) > _CLOCK_SKEW_MS]
+    times = [(time_ms(row[mark]), time_ms(row[name]) or 0) for row in delayed for mark in marks[:1]]
+    sent = [(sent_ms, due_ms) for sent_ms, due_ms in times if sent_ms is not None]
+    return bool(sent) and all(sent_ms >= due_ms for sent_ms, due_ms in sent)
+
+
+def _delay_ms(row: SampledRow, layout: Layout, name: str) -> int | None:
+    due_ms, written_ms = time_ms(row[name]), time_ms(value_at(row, layout.timestamp))
+    return None if due_ms is None or written_ms is None else due_ms - written_ms
+
+
+def _holding_columns(table: TableFacts, unsent: list[SampledRow], mark: SentMark) -> Iterator[str]:
+    for name in status_columns(table):
+        statuses = {str(row[name]) for row in unsent if row[name]}
+        if name == mark.column:  # `distinct` covers more rows
+            statuses |= {status for status in table.statuses(name) if not mark.matches(status)}
+        # The meaning of a code is unknown, but only one of them can be that of a new row.
+        codes = {status for status in statuses if status.isdecimal() or len(status) == 1}
+        words = (status.strip() for status in statuses - codes)
+        is_held = (not (re.fullmatch(WAITING, w) or re.fullmatch(_UNDER_WAY, w)) for w in words)
+        if len(codes) > 1 or any(is_held):
+            yield name
+    for name, facts in table.columns.items():
+        is_flag = facts.kind in ("boolean", "time") and re.fullmatch(_GIVEN_UP, plain_name(name))
+        if is_flag and any(SentMark(name).matches(row[name]) for row in unsent):
+            yield name
+
+
+def _holds_id(row: SampledRow, payload: str, id_column: str) -> bool:
+    with suppress(ValueError, AttributeError):
+        members = json.loads(row[payload] or "").items()
+        return any(name.lower().endswith("id") and str(v) == row[id_column] for name, v in members)
+    return False

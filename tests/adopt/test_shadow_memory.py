@@ -1,0 +1,38 @@
+"""A shadow run's memory does not grow with its duration."""
+
+import gc
+import json
+import sys
+
+from bridge.adopt.shadow import comparison
+from bridge.config import Config
+from tests.adopt.learning.fakes import PARTITIONS, Sent, log_records
+from tests.adopt.test_guesses import table
+
+
+def test_neither_lost_rows_nor_stray_records_nor_differences_pile_up(monkeypatch):
+    monkeypatch.setattr(comparison, "_MAX_WAITING", 50)
+    columns = {"id": "id", "persistence_id": "key", "payload": "payload", "tags": "orders"}
+    journal = {"url": "postgresql://shop@127.0.0.1/shop", "layout": "custom", "table": "outbox"}
+    journal |= {"columns": columns, "topics": {"name": "{tag}"}}
+    kafka = {"bootstrap_servers": "127.0.0.1:9092"}
+    config = Config.model_validate({"app": "shop", "kafka": kafka, "journals": {"o": journal}})
+    facts = table("outbox", "id:serial key payload:json")
+    shadow = comparison.ShadowComparison(config, "o", facts, {"orders": PARTITIONS})
+
+    def blocks_after(rounds):
+        for number in rounds:
+            values = [json.dumps({"n": 10 * number + n}) for n in range(4)]
+            shadow.add_rows([{"id": value, "key": "k", "payload": value} for value in values[:3]])
+            agreeing, stray = Sent("orders", "k", values[1]), Sent("orders", "x", values[3])
+            differing = Sent("orders", "k", values[2], {f"header-{number}": "1"})
+            shadow.add_records(log_records([agreeing, differing, stray]))
+        gc.collect()
+        return sys.getallocatedblocks()
+
+    # The caches of the header names' forms have filled by then.
+    before = blocks_after(range(1_200))
+    assert blocks_after(range(1_200, 2_200)) - before < 500
+    report = shadow.finish()
+    counts = report.reproduced, report.differing.total(), report.lost, report.without_row
+    assert counts == (2_200,) * 4

@@ -1,0 +1,142 @@
+"""`--watch` compares every new row with a live poller's record, and leaves nothing behind."""
+
+import json
+import re
+import uuid
+
+import pytest
+
+from bridge.admin.context import JournalContext
+from bridge.adopt.discover.database import DatabaseSurvey
+from bridge.adopt.discover.run import discover_config
+from bridge.adopt.shadow import run
+from bridge.adopt.shadow.feed import open_feed
+from bridge.config.load import load_config
+from bridge.layouts import FixedTags, Layout
+from bridge.ops.check.shadow import check_in_shadow
+from tests.hostile.relays import Relay
+from tests.integration.administration import Administrator
+from tests.integration.poller import DATABASES, PolledOutbox, url_of
+from tests.waiting import wait_until
+
+_INSERT = "INSERT INTO outbox (topic, message_key, body) VALUES (:topic, :key, :body)"
+
+
+@pytest.fixture(params=DATABASES)
+def outbox(request, tmp_path, kafka, app, monkeypatch):
+    monkeypatch.setattr(run, "_GRACE_S", 3.0)
+    stage = PolledOutbox(tmp_path, url_of(request, request.param), kafka.bootstrap_servers, app)
+    Administrator(stage.servers).create_topic(stage.topic, {}, 3)
+    return stage
+
+
+def _traffic(outbox, send):
+    """Return a progress callback that lets a deleting poller serve 130 rows, once."""
+    numbers = iter(range(130))
+
+    def progress(_state):
+        producer = outbox.producer(partitioner="murmur2")
+        for n in numbers:
+            body = json.dumps({"n": n, "ref": str(uuid.uuid4())})
+            outbox.sql(_INSERT, topic=outbox.topic, key=f"k{n % 9}", body=body)
+            outbox.sql("DELETE FROM outbox")
+            if record := send(n, {"value": body, "key": f"k{n % 9}"}):
+                producer.produce(outbox.topic, **record)
+        assert producer.flush(30) == 0
+
+    return progress
+
+
+def _checked(outbox, send):
+    outbox.configure_for(log=True, columns={"sent": False})
+    config = load_config(outbox.bridge.config, {})
+    context = JournalContext(config, next(iter(config.journals)))
+    return [(one.level, one.what) for one in check_in_shadow(context, 4, _traffic(outbox, send))]
+
+
+def test_every_short_lived_row_is_compared(outbox):
+    found = _checked(outbox, lambda _, record: record)
+    assert found == [("ok", "130 new rows and 130 records: 130 agree")]
+    assert len(outbox.records()) == 130
+
+
+def test_each_difference_and_each_lost_row_is_counted(outbox):
+    def send(n, record):
+        if n in (7, 8):
+            return None
+        if n == 20:
+            return record | {"value": json.dumps({"data": json.loads(record["value"])})}
+        return record | {"headers": {"urgent": "yes"}} if n % 50 == 0 else record
+
+    counts, headers, members, lost = (what for _, what in _checked(outbox, send))
+    assert counts == (
+        "130 new rows and 128 records: 124 agree, 4 differ, 2 rows were passed over by the poller"
+    )
+    assert headers.startswith("3 records differ in the header urgent: at ")
+    assert members.startswith("1 records differ in the member data")
+    assert lost.endswith("the row 8; the row 9")
+
+
+def test_discover_learns_from_rows_that_no_read_of_the_table_sees(outbox):
+    def send(_, record):
+        return record | {"value": json.dumps({"data": json.loads(record["value"])})}
+
+    found = discover_config(
+        outbox.url,
+        outbox.servers,
+        app=outbox.app,
+        table=None,
+        helm=False,
+        environ={},
+        watch_s=4,
+        progress=_traffic(outbox, send),
+    )
+    assert found.error is None
+    assert "130 new rows and 130 records: 130 agree" in found.yaml
+    assert "sent: false # proved" in found.yaml
+    assert "\n    delete_after_ms: 0 " in found.yaml
+
+
+def test_a_run_that_compares_nothing_fails(outbox):
+    outbox.configure_for(log=True)
+    ended = outbox.bridge.end_of_call("check", "--watch", "1")
+    assert (ended.code, "nothing was compared" in ended.out) == (3, True)
+
+
+def test_the_log_shows_a_row_as_the_table_does(outbox):
+    blob, more = ("bytea", ", labels text[]") if outbox.is_postgres else ("blob", "")
+    odd = '"Odd [name]"' if outbox.is_postgres else "`Odd [name]`"
+    outbox.sql(
+        f"CREATE TABLE odd (id int PRIMARY KEY, {odd} text, flag boolean, data {blob}, doc json, "
+        f"price decimal(6, 2), code char(5), at timestamp(3) NULL, nothing text{more})"
+    )
+    survey = DatabaseSurvey(outbox.url)
+    [table] = [one for one in survey.tables() if one.name == "odd"]
+    with open_feed(survey, table, Layout("odd", ("id",), None, "doc", FixedTags(()))) as feed:
+        labels = ", ARRAY['a b', 'c\"']" if outbox.is_postgres else ""
+        outbox.sql(
+            "INSERT INTO odd VALUES (1, :text, true, :data, '{\"a\": [1, \"it''s\"]}', 1.50, 'ab', "
+            f"'2024-05-01 12:00:00.120', NULL{labels})",
+            text="it's null id[integer]:5\nß \\",
+            data=b"\0\xff'",
+        )
+        assert feed.limit is None
+        assert wait_until(feed.new_rows, 60, "the row arrives") == list(survey.sampled(table).rows)
+
+
+def test_a_killed_run_leaves_nothing_in_postgresql(tmp_path, database_url, kafka, app):
+    outbox = PolledOutbox(tmp_path, database_url, kafka.bootstrap_servers, app)
+    outbox.configure_for(log=True)
+
+    def objects():
+        return outbox.sql(
+            "SELECT slot_name::text FROM pg_replication_slots WHERE database = current_database() "
+            "UNION ALL SELECT pubname FROM pg_publication "
+            "UNION ALL SELECT relname FROM pg_class WHERE relname LIKE 'bridge%'"
+        )
+
+    with Relay(outbox.bridge, "check", "--watch", "600") as process:
+        [(slot,)] = wait_until(objects, 60, "the slot exists")
+        assert re.fullmatch("bridge_watch_.*", slot)
+        process.kill()
+    wait_until(lambda: not objects(), 60, "the slot is gone")
