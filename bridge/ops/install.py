@@ -19,7 +19,7 @@ from bridge.journals.shared.poller_note import PollerNote, age_columns, mark_of
 from bridge.layouts import SentMark
 from bridge.migrations.receipts import KafkaProgress, migrate_receipts
 from bridge.relay.process.outbox_purger import published_by_all
-from bridge.relay.risks import refuse_risks, risks_at_init
+from bridge.relay.risks import is_new, refuse_risks, risks_at_init
 
 __all__ = ["install_journal", "migrate_clean_up", "replace_purged_start", "require_no_risks"]
 
@@ -59,7 +59,11 @@ def install_journal(
     """
     context = JournalContext(config, name)
     journal = context.journal
-    if not journal.replaces_poller or _is_installed(installer):
+    # A trigger that is only replaced keeps its copies, also those of rows that are marked by now.
+    has_copies = (
+        journal.replaces_poller and journal.install == "outbox" and not is_new(config, name)
+    )
+    if not journal.replaces_poller or has_copies or _is_installed(installer):
         installer.install(relay_role)
         return None
     installer.plan(relay_role)  # names a missing table or column

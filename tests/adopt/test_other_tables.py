@@ -1,5 +1,6 @@
 """Proposals that must neither publish nothing nor drop events, without a database server."""
 
+import json
 import sqlite3
 from contextlib import closing
 from dataclasses import replace
@@ -7,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from bridge.adopt.discover.guessing import bookkeeping_columns
-from bridge.adopt.discover.poller import missed_sent_values
 from bridge.adopt.discover.proposal import Settings, propose
 from bridge.adopt.discover.run import discover_config
 from bridge.adopt.discover.sample import sample_record
+from bridge.adopt.discover.unfit_rows import held_rows
 from bridge.errors import SetupError
 from bridge.layouts import SentMark
 from tests.adopt.learning.fakes import BROKERS
@@ -131,11 +132,13 @@ def test_columns_that_reach_no_record_are_listed_without_the_pollers_own():
         ("sent", ["NEW", "SENT"], ["SENT"]),
         ("s", ["N", "S"], ["S"]),
         ("SENT", ["NEW", "PUBLISHED"], ["PUBLISHED"]),
-        ("SENT", ["FAILED", "NEW", "SENT", "UNSENT"], []),
+        ("SENT", ["FAILED", "NEW", "SENT", "UNSENT"], ["FAILED"]),
     ],
 )
 def test_a_status_that_the_mark_misses_is_found(value, statuses, missed):
-    assert missed_sent_values(SentMark("status", (value,)), statuses) == missed
+    facts = table("outbox", "status", *([status] for status in statuses))
+    risk = held_rows(facts, SentMark("status", (value,)))
+    assert json.dumps({"status": [value, *missed]}) in risk.remedy
 
 
 def test_the_sqlite_table_of_eventsourcing_is_recognised(tmp_path):

@@ -120,7 +120,7 @@ def test_a_mark_of_type_bit_is_read(stage):
     assert "found in 1 of the 2 sampled rows" in discover(stage).err
 
 
-def test_check_warns_of_a_sent_value_that_no_row_has(stage):
+def test_init_refuses_a_sent_value_that_misses_the_sent_rows(stage):
     stage.sql(
         "CREATE TABLE outbox (id serial PRIMARY KEY, payload json NOT NULL, status varchar(9))",
         """INSERT INTO outbox VALUES (1, '{"n": 1}', 'SENT'), (2, '{"n": 2}', 'NEW')""",
@@ -128,13 +128,10 @@ def test_check_warns_of_a_sent_value_that_no_row_has(stage):
     proposal, config = discover(stage).out, stage.bridge.config
     wrong = "sent" if stage.is_postgres else "done"  # MariaDB's collation ignores the case
     config.write_text(proposal.replace("{status: SENT}", f"{{status: {wrong}}}"))
-    stage.bridge.call("init")
-    warned = stage.bridge.end_of_call("check", "--connect")
-    assert (warned.code, "matches no row, but status holds SENT" in warned.out) == (0, True), warned
-    uninstall, setting, init = re.findall("`(.*?)`", warned.out.partition("has sent them")[2])[:3]
-    stage.bridge.call(*uninstall.split()[1:])
+    refused = stage.bridge.end_of_call("init")
+    assert (refused.code, "held-rows" in refused.err) == (3, True), refused
+    setting = re.search("`(sent: .*?)`", refused.err)[1]
     config.write_text(proposal.replace("sent: {status: SENT}", setting))
-    stage.bridge.call(*init.split()[1:])
-    assert "matches no row" not in stage.bridge.end_of_call("check", "--connect").out
+    stage.bridge.call("init")
     stage.drain()
     assert stage.values() == {"2": [2]}

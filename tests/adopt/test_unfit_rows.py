@@ -1,6 +1,7 @@
 """Rows show whether their poller waits for due times, gives rows up, or sends an UPDATE."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -57,6 +58,11 @@ def test_due_times_are_refused(facts):
 )
 def test_other_times_are_no_due_times(facts):
     assert _risks(facts) == []
+
+
+def test_a_future_time_that_the_poller_has_not_waited_for_is_no_due_time():
+    facts = _outbox("pickup:time sent_at:time?", [_TOMORROW, _EARLIER], [_TOMORROW, None])
+    assert row_risks(facts, replace(_LAYOUT, sent=SentMark("sent_at")), _NOW_MS) == []
 
 
 def test_a_payload_that_holds_the_rows_id_is_refused():

@@ -154,15 +154,14 @@ def test_a_second_replay_does_not_pass_over_a_tombstone_that_has_gone(states):
     assert states.bridge.end_of_run("replay", "--to", second, "--json").json["sent"] == 3
 
 
-def test_a_row_that_a_poller_has_passed_over_stops_the_start(any_states):
+def test_a_row_that_a_poller_has_passed_over_stops_init(any_states):
     states = any_states
     states.sql("ALTER TABLE outbox ADD n serial, ADD sent boolean NOT NULL DEFAULT false")
     states.change(a=[1, 2], b=[1, 2])
     states.sql("UPDATE outbox SET sent = true WHERE n IN (2, 3)")
-    states.start(columns={"id": "n", "sent": "sent"})
-    assert "such as ['a']" in states.bridge.end_of_call("relay", "--until-caught-up").err
+    with pytest.raises(AssertionError, match=r"such as \['a'\]"):  # `init` has failed
+        states.start(columns={"id": "n", "sent": "sent"})
     states.sql("UPDATE outbox SET sent = true WHERE n = 1")  # as the hint says
-    states.bridge.call("uninstall", "--drop-events")
     states.bridge.call("init")
     states.drain()
     assert states.projected() == {"b": 2}

@@ -124,6 +124,7 @@ def test_each_refusal_of_a_first_start_has_a_hint_that_works(on_postgres):
     assert "set `columns.sent`" in _checked(outbox)
 
     outbox.configure_for(log=False)
+    outbox.bridge.call("init")  # the trigger looks at the mark
     assert all("set topics.partitioner: crc32" in said for said in _refusal(outbox))
 
     outbox.configure_for(log=False, topics=_CRC32)
@@ -163,7 +164,7 @@ def test_a_topic_that_no_row_named_at_the_first_start_is_checked_at_its_first_us
 
 
 @pytest.mark.parametrize("rows_remain", [True, False])
-def test_a_poller_that_deletes_its_rows_after_init_is_reported(on_postgres, rows_remain):
+def test_a_poller_that_deletes_its_rows_after_init_is_refused(on_postgres, rows_remain):
     outbox, poller = on_postgres, on_postgres.producer()
 
     def poll():
@@ -175,11 +176,9 @@ def test_a_poller_that_deletes_its_rows_after_init_is_reported(on_postgres, rows
     outbox.configure_for(log=True, columns={"sent": False}, topics=_CRC32)
     outbox.bridge.call("init")
     poll()
-    if not rows_remain:  # so only its first event names the topic
-        assert _RUNNING in outbox.bridge.end_of_run("relay", "--until-caught-up").err
-        return
-    outbox.add(*_KEYS)
-    assert _RUNNING in outbox.bridge.end_of_call("check", "--connect").err
+    if rows_remain:  # else only the log's events name the topic
+        outbox.add(*_KEYS)
+    assert all("the poller has sent rows after `bridge init`" in said for said in _refusal(outbox))
     outbox.bridge.call("uninstall", "--drop-events")
     outbox.bridge.call("init")
     assert _RUNNING not in outbox.bridge.end_of_run("relay", "--until-caught-up").err

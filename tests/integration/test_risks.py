@@ -151,7 +151,7 @@ def test_a_backfill_in_unknown_order_is_refused(request, stage_on, product, has_
     columns = {"timestamp": "at_s", "timestamp_format": "s"} if has_times else {}
     stage = stage_on(url_of(request, product), columns=columns)
     stage.write("a", 1, 2)
-    stage.sql("ALTER TABLE outbox ADD at_s bigint DEFAULT 1800000000")
+    stage.sql("ALTER TABLE outbox ADD at_s bigint DEFAULT 1700000000")
     stage.bridge.call("init")
     assert "`start: now`" in _refusal(stage, "unordered-backfill", *_DRAIN)
     stage.bridge.call("uninstall", "--drop-events")

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from bridge.ops.cut_over.command import CutOverCommand
 from tests.integration.administration import Administrator
 from tests.integration.poller import DATABASES, PolledOutbox, url_of
 
@@ -144,6 +145,30 @@ def test_a_second_hand_over_repeats_no_row_and_reports_no_loss(outbox, log, poll
     own = [one for one in outbox.records() if one.key == b"c"]
     numbers = [int(dict(one.headers)["ce_sequence"]) for one in own]
     assert numbers == sorted(set(numbers))
+
+
+@_READERS
+def test_a_second_cut_over_beside_another_services_records(outbox, log, monkeypatch):
+    def publish_beside_another_service(*arguments):
+        producer = outbox.producer(partitioner="murmur2")
+        producer.produce(outbox.topic, json.dumps({"n": "theirs"}), "other")
+        assert producer.flush(30) == 0
+        publish(*arguments)
+
+    outbox.configure_for(log=log, columns={"sent": False, "headers": ["id"]})
+    publish = CutOverCommand._publish
+    for is_second in (False, True):
+        outbox.add("a", "b")
+        _poll(outbox)
+        outbox.add("a")
+        outbox.bridge.call("init")
+        if is_second:
+            monkeypatch.setattr(CutOverCommand, "_publish", publish_beside_another_service)
+        outbox.bridge.call("cut-over", "--quiet-period", "0")
+        _drain(outbox)
+        outbox.sql("UPDATE outbox SET sent_at = CURRENT_TIMESTAMP WHERE sent_at IS NULL")
+        outbox.bridge.call("uninstall")
+    assert outbox.consumed() == outbox.written | {"other": ["theirs"]}
 
 
 def test_a_topic_that_is_created_again_gets_its_partitions(outbox):

@@ -245,13 +245,6 @@ class DatabaseSurvey:
                     break
         return tuple(rows)
 
-    def statuses(self, schema: str, table: str, name: str) -> list[str]:
-        """Return some distinct values of a column, sorted; none if they cannot be read."""
-        facts = TableFacts(schema, table, {name: ColumnFacts("text")})
-        with self._reading() as conn, suppress(DBAPIError):
-            facts = replace(facts, distinct={name: self._distinct(conn, facts, name)})
-        return facts.statuses(name)
-
     def _distinct(self, conn: Connection, facts: TableFacts, name: str) -> tuple[str, ...]:
         source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
         value = self._printed_sql(name, facts.columns[name], _STATUS_LIMIT)

@@ -1,7 +1,7 @@
 """Guess what the table's present relay does: its topics, and how it marks a row as sent."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any, Final
 
 from bridge.adopt.discover.guessing import Guess, mark_columns, names_topic, status_columns
@@ -11,7 +11,6 @@ from bridge.envelope.topic_names import escape_tag
 from bridge.layouts import Layout, SentMark
 
 __all__ = [
-    "missed_sent_values",
     "named_marks",
     "sent_guess",
     "sent_rows",
@@ -89,17 +88,6 @@ def start_guess(table: TableFacts, layout: Layout) -> Guess | None:
         reason += f"to skip them, add `sent: {{{column}: [VALUE]}}` to columns; "
     reason += "`start: now` skips all present rows, so let that relay finish them first"
     return Guess("beginning", reason, True, seen=table.statuses(column)[:_LISTED])
-
-
-def missed_sent_values(mark: SentMark, statuses: Iterable[str]) -> list[str]:
-    """Return the statuses that the mark does not match, although they seem to mean sent."""
-    spellings = {value.strip().casefold() for value in mark.values}
-    return [
-        status
-        for status in statuses
-        if status not in mark.values
-        and (status.strip().casefold() in spellings or re.fullmatch(_SENT_VALUE, _word(status)))
-    ]
 
 
 def named_marks(table: TableFacts, layout: Layout) -> Iterator[tuple[str, Any]]:

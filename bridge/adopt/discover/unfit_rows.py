@@ -28,7 +28,7 @@ WAITING: Final = "(?i)0|new|pending|created|ready|waiting|open|queued|init(ial)?
 """The statuses of a row that a poller has yet to send."""
 
 _UNDER_WAY: Final = (
-    "(?i)scheduled?|(re)?try.*|(in.?)?(progress|flight)|(process|send|publish|dispatch)ing"
+    "scheduled?|(re)?try.*|(in.?)?(progress|flight)|(process|send|publish|dispatch)ing"
     "|claimed|locked|leased|enqueued|stored|saved|started|false"
 )
 _GIVEN_UP: Final = (
@@ -53,7 +53,8 @@ def row_risks(table: TableFacts, layout: Layout, now_ms: int) -> list[Risk]:
     if layout.is_event_store:
         return []
     risks = []
-    if due := [name for name in due_columns(table, layout, now_ms) if _delays(table, layout, name)]:
+    suspects = due_columns(table, layout, now_ms)
+    if due := [name for name in suspects if _delays(table, layout, name, now_ms)]:
         what = f"{listed(due)} may say when a row is due, but bridge publishes each row at once"
         remedy = (
             "keep delayed events in another table, let a job move each to the outbox when it is "
@@ -77,17 +78,19 @@ def row_risks(table: TableFacts, layout: Layout, now_ms: int) -> list[Risk]:
 def held_rows(table: TableFacts, mark: SentMark) -> Risk | None:
     """Return the risk of unmarked rows that a poller would not send, by their status or a flag."""
     unsent = [row for row in table.rows if not mark.matches(row.get(mark.column))]
-    if not (columns := list(_holding_columns(table, unsent, mark))):
+    statuses = {name: _held_statuses(table, unsent, name, mark) for name in status_columns(table)}
+    columns = [*filter(statuses.get, statuses), *_holding_flags(table, unsent)]
+    if not columns:
         return None
     what = (
         f"by {listed(columns)}, some unsent rows are not simply waiting: the poller may have given "
         "them up, or they are cancelled or on hold, but bridge would publish them"
     )
-    remedy = (
-        f"mark those that must stay unsent in {mark.column}, or add their status to "
-        "`columns.sent`; and set the others back to waiting"
-    )
-    return Risk("held-rows", what, remedy)
+    remedy = f"mark those that must stay unsent in {mark.column}"
+    if mark.values and (held := statuses.get(mark.column)):
+        setting = json.dumps({mark.column: [*mark.values, *held]}, ensure_ascii=False)
+        remedy = f"name in `columns` the statuses that must stay unsent, as in `sent: {setting}`"
+    return Risk("held-rows", what, f"{remedy}; and set the other rows back to waiting")
 
 
 def due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]:
@@ -110,10 +113,16 @@ def due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]
                 yield name
 
 
-def _delays(table: TableFacts, layout: Layout, name: str) -> bool:
+def _delays(table: TableFacts, layout: Layout, name: str, now_ms: int) -> bool:
     """Return False if the rows show that a due column is unused, or only spaces a row's retries."""
-    if name in status_columns(table) or name == layout.timestamp:
+    if name in status_columns(table):
         return True
+    if name == layout.timestamp:  # an event may well be about the future
+        return bool(re.fullmatch(_DUE, plain_name(name)))
+    if (mark := layout.sent) and not re.fullmatch(_DUE, plain_name(name)):
+        sent = (row for row in table.rows if mark.matches(row.get(mark.column)))
+        if any((time_ms(row[name]) or 0) > now_ms + _CLOCK_SKEW_MS for row in sent):
+            return False  # the poller has not waited for it
     counters = [other for other in table.columns if re.fullmatch(_ATTEMPTS, plain_name(other))]
     counters = [other for other in counters if table.columns[other].kind == "integer"]
     untried = [row for row in table.rows if all(row[other] in (None, "0") for other in counters)]
@@ -141,17 +150,20 @@ def _delay_ms(row: SampledRow, layout: Layout, name: str) -> int | None:
     return None if due_ms is None or written_ms is None else due_ms - written_ms
 
 
-def _holding_columns(table: TableFacts, unsent: list[SampledRow], mark: SentMark) -> Iterator[str]:
-    for name in status_columns(table):
-        statuses = {str(row[name]) for row in unsent if row[name]}
-        if name == mark.column:  # `distinct` covers more rows
-            statuses |= {status for status in table.statuses(name) if not mark.matches(status)}
-        # The meaning of a code is unknown, but only one of them can be that of a new row.
-        codes = {status for status in statuses if status.isdecimal() or len(status) == 1}
-        words = (status.strip() for status in statuses - codes)
-        is_held = (not (re.fullmatch(WAITING, w) or re.fullmatch(_UNDER_WAY, w)) for w in words)
-        if len(codes) > 1 or any(is_held):
-            yield name
+def _held_statuses(
+    table: TableFacts, unsent: list[SampledRow], name: str, mark: SentMark
+) -> list[str]:
+    statuses = {str(row[name]) for row in unsent if row[name]}
+    if name == mark.column:  # `distinct` covers more rows
+        statuses |= {status for status in table.statuses(name) if not mark.matches(status)}
+    # The meaning of a code is unknown, but only one can be that of a new row; likely the lowest.
+    codes = sorted(status for status in statuses if status.isdecimal() or len(status) == 1)
+    words = sorted(statuses.difference(codes))
+    is_waiting = re.compile(f"{WAITING}|{_UNDER_WAY}").fullmatch
+    return [*codes[1:], *(word for word in words if not is_waiting(word.strip()))]
+
+
+def _holding_flags(table: TableFacts, unsent: list[SampledRow]) -> Iterator[str]:
     for name, facts in table.columns.items():
         is_flag = facts.kind in ("boolean", "time") and re.fullmatch(_GIVEN_UP, plain_name(name))
         if is_flag and any(SentMark(name).matches(row[name]) for row in unsent):

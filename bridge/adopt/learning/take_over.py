@@ -96,12 +96,12 @@ def compare_with_poller(
         rows = SeenRows(database, proposal.table, layout)
         if not search.watch_s:
             return _compare(settings, proposal, search, rows, topics)
+        topics.note_ends()
     except BridgeError as error:
         return PollerComparison(proposal, [f"None was read: {error.what}. {_remedy(error)}"])
 
     # The first rows serve to learn. Then they and all later ones put the result to the test.
     with open_feed(database, proposal.table, layout) as feed, topics:
-        topics.note_ends()
         deadline = Deadline(search.watch_s)
         rows.add(watched := first_rows(feed, deadline, search.progress))
         found = _compare(settings, proposal, search, rows, topics)

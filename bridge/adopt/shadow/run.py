@@ -39,7 +39,7 @@ class ShadowRun:
     """Compares a configuration's records with the poller's. Its methods raise `BridgeError`.
 
     Args:
-        topics: has noted their ends before the feed was opened.
+        topics: has noted their ends before the feed was opened, or a row may lack its record.
         known: the poller's topics. Those to which the configuration sends a row are read too.
     """
 

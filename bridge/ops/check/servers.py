@@ -40,7 +40,6 @@ from bridge.ops.check.brokers import check_acls, check_publisher
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.poller_records import check_poller_records
 from bridge.ops.check.schemas import check_registry
-from bridge.ops.check.sent_mark import check_sent_values
 from bridge.ops.check.topics import (
     check_compacted_topic,
     check_dead_letter_topic,
@@ -93,7 +92,6 @@ def _check_database(context: JournalContext, now_ms: int) -> Iterator[CheckResul
         yield CheckResult("ok", about, where)
     if context.journal.delete_after_ms is not None:
         yield from catch_errors(about, _check_clean_up(context))
-    yield from check_sent_values(context)
     yield from (found for found, _ in zone_problems(context.journal, about, now_ms))
     if unseen := bypassed_finding(context.name, unseen_rows(context)):
         yield result_of_finding(about, unseen)

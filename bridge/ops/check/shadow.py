@@ -59,10 +59,9 @@ def _watch(context: JournalContext, seconds: float, progress: WatchProgress) -> 
             "run `bridge check --connect`, which names what is missing",
             code="journal-unfit",
         )
-    with (
-        open_feed(database, table, journal.effective_layout) as feed,
-        TopicSurvey(context.brokers.settings) as topics,
-    ):
+    with TopicSurvey(context.brokers.settings) as topics:
         topics.note_ends()
-        known = context.names.of_tags(literal_tags(config, name))
-        return ShadowRun(config, name, table, feed, topics, known).run(Deadline(seconds), progress)
+        with open_feed(database, table, journal.effective_layout) as feed:
+            known = context.names.of_tags(literal_tags(config, name))
+            run = ShadowRun(config, name, table, feed, topics, known)
+            return run.run(Deadline(seconds), progress)

@@ -99,7 +99,7 @@ def test_the_unedited_file_continues_a_pollers_topic(request, product, tmp_path,
 
     stage.bridge.config.write_text(found.out.replace("constant: shop", "constant: store"))
     [(level, what)] = stage.comparisons()
-    assert level == "warning"
+    assert level == "error"
     assert 'the member meta.source is "shop", and bridge would send "store"' in what
 
     stage.bridge.config.write_text(found.out.replace("sent: published", "sent: false"))

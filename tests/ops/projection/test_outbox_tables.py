@@ -150,7 +150,8 @@ def test_wait_for_knows_the_rows_of_the_poller(outbox, model, log, tmp_path):
 @_READERS
 def test_a_topic_that_the_relay_has_yet_to_create(outbox, model, log, app, tmp_path):
     model.change(store=SqlStore(f"sqlite:///{tmp_path / 'model.db'}"))
-    _replace_poller(outbox, log=log, topics={"name": f"{app}.{{tag}}"})
+    topics = {"name": f"{app}.{{tag}}"}
+    _replace_poller(outbox, log=log, topics=topics, accept_risks=["changed-records"])
     model.rebuild()
     assert model.values == outbox.written
     outbox.add("a", "new")

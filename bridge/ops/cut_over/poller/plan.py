@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Collection, Mapping
 from contextlib import ExitStack, closing
+from dataclasses import replace
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
@@ -87,13 +88,16 @@ class PollerPlan(CutOverPlan):
     def later_spans(self) -> OffsetRanges:
         return spans_after(self._context, self.cut_over, self._row_topics)
 
-    def later_record(self, *, has_cursors: bool) -> tuple[str, int, int] | None:  # noqa: ARG002
+    def later_record(self, *, has_cursors: bool) -> tuple[str, int, int] | None:
         """The poller's record equals a row, as other services' records do not."""
         spans = self.later_spans()
         with Index() as index:
             self._add_records(index, spans)
             if not index.has("records", IS_FOREIGN):
                 return None
+            if has_cursors:  # they have renewed the witness that the start names
+                [first, *_] = self._context.cursors()
+                self._start = replace(self._start, identity=first.cursor.identity)
             self._add_rows(index, self._context.topics.facts({topic for topic, _ in spans}))
             record = index.first_record(f"state = {RecordState.TAKEN:d}")
             return record and (record.topic, record.partition, record.offset)
