@@ -39,6 +39,8 @@ _SAMPLED_SHAPES: Final = 10
 _SAMPLED_MEMBERS: Final = 5
 """Of tables of one shape, so many are tried until one has rows."""
 
+_REFUSED: Final = "`bridge init` would refuse the table"
+
 _RUN_INIT: Final = "run `bridge init`"
 """The hint of a finding that is normal at this point."""
 
@@ -79,7 +81,7 @@ def discover_config(
     guessed = _guessed(survey, settings, tables, table)
     search = Search(environ, topics, watch_s, progress)
     poller = compare_with_poller(survey, settings, guessed, search)
-    if guessed.table.stand_in_payload and not poller.proof:
+    if guessed.table.stand_in_payload and not any(one.compared for one in poller.proof):
         raise _no_payload(guessed.table, poller.account)
     proposal = poller.proposal
     shown_url, todo = _url_to_show(settings, environ, helm=helm)
@@ -89,6 +91,7 @@ def discover_config(
     newest = replace(proposal.table, rows=tuple(survey.newest_rows(proposal.table, layout)))
     risks = row_risks(newest, layout, wall_clock_ms())
     held = held_rows(newest, layout.sent) if layout.sent else None
+    refused = [*risks, held] if held else risks  # a running poller may yet send its held rows
     shadow_counts = list(filter(None, (shadow.counts, shadow.limit))) if shadow else []
     # The file goes into version control, so only standard error quotes rows and records.
     open_questions = ["discover has printed open questions to standard error; read them first"]
@@ -96,11 +99,11 @@ def discover_config(
     advice = {
         "Proof": [proof.counts for proof in poller.proof],
         "Shadow run": shadow_counts,
+        _REFUSED: [risk.what for risk in refused],
         "UNSURE": open_questions if poller.caveats or parked else [],
         "Topics": poller.account,
         "Before `bridge init`": [
             *(obstacle.remedy for obstacle in proposal.required),
-            *(f"{risk.what} → {risk.remedy}" for risk in filter(None, (*risks, held))),
             *todo,
         ],
         "After `bridge init`, before the relay": poller.next_steps,
@@ -120,6 +123,7 @@ def discover_config(
     with_values = {
         "Proof": list(map(str, poller.proof)),
         "Shadow run": [*shadow_counts, *(shadow.details() if shadow else ())],
+        _REFUSED: [f"{risk.what} → {risk.remedy}" for risk in refused],
         "UNSURE": poller.caveats,
         f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
         "Sample record": record or ([] if proposal.table.rows else [no_record]),

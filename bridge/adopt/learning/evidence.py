@@ -46,6 +46,7 @@ class Evidence:
         record_counts: the records that were read from each topic that has pairs.
         copies: further topics with records of the same rows.
         account: sentences that say which topics were read, and which were not.
+        unexplained: the topics that the rows or the user name, and whose records have no row.
     """
 
     table: TableFacts
@@ -55,6 +56,7 @@ class Evidence:
     record_counts: Mapping[str, int]
     copies: Sequence[str] = ()
     account: Sequence[str] = ()
+    unexplained: Sequence[str] = ()
 
     def unseen_values(self, source: str | None) -> list[str]:
         """Return the values of a column or path that only rows without a record have, sorted."""
@@ -180,6 +182,9 @@ class TopicSearch:
             record_counts={topic: len(self._records[topic]) for topic in originals},
             copies=sorted(by_topic.keys() - set(originals)),
             account=list(self._account()),
+            unexplained=[
+                name for name in named if self._records.get(name) and name not in by_topic
+            ],
         )
 
     def _allowed(self, names: Sequence[str]) -> list[str]:

@@ -8,6 +8,7 @@ finds the records that a configuration gets most wrong.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from heapq import nlargest
 from typing import Any, Final, NamedTuple
 
 from bridge.adopt.discover.guessing import bookkeeping_columns
@@ -26,6 +27,9 @@ _LONG: Final = 16
 
 _LOOKUPS: Final = 3
 """A record's rarest facts select the rows that it is compared with."""
+
+_MAX_FACTS: Final = 50
+"""Of each of a row's documents. All of them would take a hundred times the document's size."""
 
 _MIN_COLUMNS: Final = 3
 """Without a payload, a record must share so many values with its row."""
@@ -87,7 +91,7 @@ class RowIndex:
         everything: set[_Fact] = set()
         identifying: set[_Fact] = set()
         for name in self._columns:
-            facts = set(_named_facts(parsed(row[name])))
+            facts = _telling_facts(parsed(row[name]))
             everything |= facts | _without_names(facts)
             if {name} in self._table.unique:
                 identifying |= set(filter(_is_long, facts))
@@ -96,8 +100,8 @@ class RowIndex:
             everything.add(encoded)
             if _is_long(encoded):
                 identifying.add(encoded)
-        document = parsed(text_at(row, self._payload))
-        return _RowFacts(everything, set(_named_facts(document)), identifying)
+        payload = _telling_facts(parsed(text_at(row, self._payload)))
+        return _RowFacts(everything | payload, payload, identifying)
 
     def _best_match(self, record: LogRecord) -> tuple[int, Pair] | None:
         """Return the number of shared facts with the pair; None if no row fits, or two do."""
@@ -138,6 +142,11 @@ def _named_facts(document: Any) -> Iterator[_Fact]:
         is_object = isinstance(value, dict) or (type(value) is str and _holds_object(value))
         if value is not None and not is_object:
             yield path[-1] if path else "", plain(value)
+
+
+def _telling_facts(document: Any) -> set[_Fact]:
+    """Return the facts of a row's document; of a wide one, those with the longest values."""
+    return set(nlargest(_MAX_FACTS, _named_facts(document), key=lambda fact: len(fact[1])))
 
 
 def _is_long(fact: _Fact) -> bool:

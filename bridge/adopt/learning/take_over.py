@@ -31,6 +31,7 @@ _SEARCH_LIMIT_S: Final = 30.0
 
 _WATCH: Final = "If a poller deletes the rows that it has sent, add `--watch 60` while it runs."
 _NO_RECORD: Final = "No record of a row was found. If you know the topics, name them with --topic."
+_NO_ROW: Final = "rows are marked as sent, but none of the topic's last records holds a row"
 _LOGIN: Final = (
     "For a proof, set TLS and the login in variables such as "
     "BRIDGE_KAFKA__PROPERTIES__SECURITY_PROTOCOL."
@@ -105,7 +106,7 @@ def compare_with_poller(
         deadline = Deadline(search.watch_s)
         rows.add(watched := first_rows(feed, deadline, search.progress))
         found = _compare(settings, proposal, search, rows, topics)
-        if not found.proof:
+        if not any(proof.compared for proof in found.proof):
             return found._replace(account=[*found.account, *filter(None, [feed.limit])])
         known = [proof.topic for proof in found.proof]
         run = ShadowRun(found.proposal.config, JOURNAL, proposal.table, feed, topics, known)
@@ -144,7 +145,8 @@ def _without_pairs(proposal: Proposal, evidence: Evidence, account: list[str]) -
         return PollerComparison(proposal, [*account, f"No record of a row was found. {_WATCH}"])
     reason = "rows are marked as sent, but no record holds it: the poller may send something else"
     columns = proposal.columns | {"payload": Guess(layout.payload, reason, unsure=True)}
-    return PollerComparison(replace(proposal, columns=columns), [*account, _NO_RECORD])
+    proofs = [TopicProof(topic, 0, 0, 0, _NO_ROW) for topic in evidence.unexplained]
+    return PollerComparison(replace(proposal, columns=columns), [*account, _NO_RECORD], proofs)
 
 
 def _remedy(error: BridgeError) -> str:

@@ -96,6 +96,12 @@ def test_a_proof_that_fails_is_an_error(run):
     assert found.error.code == "risk-refused"
 
 
+def test_marked_rows_whose_topic_has_only_other_values_fail_the_proof(run):
+    facts = _outbox("topic", lambda _: ["orders"])
+    found = run(facts, lambda row: _bare(row, value=uid(row["id"], "encrypted")))
+    assert found.error.code == "risk-refused"
+
+
 def test_records_with_the_time_of_sending_keep_it(run):
     assert run(_outbox()).journal.records.timestamp == "publish"
 
