@@ -43,7 +43,7 @@ def table_risks(config: Config, name: str) -> list[Risk]:
         return []
     table = replace(table, rows=tuple(database.newest_rows(table, layout)))
     risks = row_risks(table, layout, wall_clock_ms())
-    if layout.sent is not None and journal.start == "beginning":
+    if journal.replaces_poller and journal.start == "beginning":
         held = _passed_over_rows(config, name) or held_rows(table, layout.sent)
         risks += [held] if held else []
     return unaccepted(config, name, risks)
@@ -126,13 +126,11 @@ def _is_one_outbox(journal: Journal) -> bool:
 
 def _passed_over_rows(config: Config, name: str) -> Risk | None:
     layout = config.journals[name].effective_layout
+    if layout.sent is None:
+        return None
     with closing(open_outbox_table(config, name)) as table:
         marks = table.marks()
-        if (
-            layout.sent is None
-            or marks.oldest_unsent is None
-            or marks.oldest_unsent >= marks.newest
-        ):
+        if marks.oldest_unsent is None or marks.oldest_unsent >= marks.newest:
             return None
         require_no_overtaken_rows(name, table, layout.sent, "then run `bridge init` again")
     what = (

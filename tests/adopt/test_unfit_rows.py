@@ -80,6 +80,7 @@ def test_a_payload_that_holds_the_rows_id_is_refused():
         ("status", ["0", "9"], True),
         ("errored:boolean", ["false"], False),
         ("errored:boolean", ["false", "true"], True),
+        ("errored:integer", ["0", "1"], True),
         ("dead_lettered_at:time?", [None, _EARLIER], True),
     ],
 )
@@ -87,6 +88,25 @@ def test_unsent_rows_that_do_not_simply_wait(columns, unsent, is_held):
     sent = ["CANCELLED" if columns == "status" else unsent[-1], _EARLIER]
     facts = _outbox(f"{columns} sent_at:time?", sent, *([value, None] for value in unsent))
     assert bool(held_rows(facts, SentMark("sent_at"))) == is_held
+
+
+@pytest.mark.parametrize(
+    ("column", "of_sent", "of_unsent", "is_held"),
+    [
+        ("attempts", "0", "5", True),
+        ("retry_count", "1", "3", True),
+        ("attempts", "0", "1", False),
+        ("attempts", "4", "3", False),
+        ("max_attempts", "3", "5", False),
+    ],
+)
+def test_a_row_whose_attempts_may_have_run_out(column, of_sent, of_unsent, is_held):
+    facts = _outbox(f"{column}:integer sent_at:time?", [of_sent, _EARLIER], [of_unsent, None])
+    assert bool(held_rows(facts, SentMark("sent_at"))) == is_held
+
+
+def test_a_poller_that_deletes_its_rows_may_have_given_some_up():
+    assert "delete those" in held_rows(_outbox("attempts:integer", ["50"], ["0"]), None).remedy
 
 
 def test_a_large_payload_is_abridged_alike_in_its_row_and_in_an_envelope():

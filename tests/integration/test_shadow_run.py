@@ -13,6 +13,7 @@ from bridge.adopt.shadow import run
 from bridge.adopt.shadow.feed import open_feed
 from bridge.config.load import load_config
 from bridge.layouts import FixedTags, Layout
+from bridge.ops.check.poller_records import check_poller_records
 from bridge.ops.check.shadow import check_in_shadow
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
@@ -95,6 +96,34 @@ def test_discover_learns_from_rows_that_no_read_of_the_table_sees(outbox):
     assert "130 new rows and 130 records: 130 agree" in found.yaml
     assert "sent: false # proved" in found.yaml
     assert "\n    delete_after_ms: 0 " in found.yaml
+
+
+def test_a_pollers_tombstones_need_a_compacted_topic(outbox):
+    outbox.sql("DROP TABLE outbox")
+    outbox.sql(
+        "CREATE TABLE outbox (id serial PRIMARY KEY, topic text, message_key text, body text)"
+    )
+
+    def results(**more):
+        columns = {"sent": False, "timestamp": None}
+        outbox.configure_for(log=True, columns=columns, more=more)
+        context = JournalContext(load_config(outbox.bridge.config, {}), "orders")
+        bodies = iter([json.dumps({"ref": str(uuid.uuid4())}), None])
+
+        def progress(_state):
+            producer = outbox.producer(partitioner="murmur2")
+            for body in bodies:
+                outbox.sql(_INSERT, topic=outbox.topic, key="k", body=body)
+                producer.produce(outbox.topic, body, "k")
+            assert producer.flush(30) == 0
+
+        found = [*check_in_shadow(context, 3, progress), *check_poller_records(context)]
+        return [one.what for one in found if one.level == "error"]
+
+    counts, parked, proof = results()
+    assert counts == "2 new rows and 2 records: 1 agree, 1 differ"
+    assert ("topics.compacted" in parked, "compacted: [" in proof) == (True, True)
+    assert results(topics={"compacted": [outbox.topic]}) == []
 
 
 def test_a_run_that_compares_nothing_fails(outbox):

@@ -9,6 +9,7 @@ from bridge.admin.check_result import CheckResult, Level
 from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.adopt.discover.guessing import (
     bookkeeping_columns,
+    names_partition,
     time_ms,
 )
 from bridge.adopt.discover.tables import ColumnFacts, SampledRow, TableFacts, plain_name, value_at
@@ -19,7 +20,6 @@ from bridge.layouts.zones import offset_ms, time_zone
 
 __all__ = ["differences", "zone_problems"]
 
-_PLACEMENT: Final = "(kafka|target)?partition(key|id|no|number)?"
 _PLACEHOLDERS: Final = (None, "", "{}", "null", b"", b"{}")
 _RECENT_MS: Final = 600_000  # less than any two zones differ
 _ZONES_APART_MS: Final = 26 * 3_600_000  # no two zones differ more
@@ -129,7 +129,7 @@ def _outside_payload(table: TableFacts, layout: Layout) -> list[str]:
 
 def _unread_columns(table: TableFacts, layout: Layout, due: list[str]) -> Iterator[str]:
     unread = [name for name in table.columns if name not in layout.names]
-    placements = [name for name in unread if re.fullmatch(_PLACEMENT, plain_name(name))]
+    placements = [name for name in unread if names_partition(name)]
     for name in placements:
         yield f"{name} is ignored: the hash of the key picks a record's partition."
     if headers := [name for name in unread if "header" in plain_name(name)]:

@@ -20,6 +20,7 @@ __all__ = [
     "likelihood",
     "mappings",
     "mark_columns",
+    "names_partition",
     "names_tenant",
     "names_topic",
     "numbered_by",
@@ -102,6 +103,7 @@ _BOOKKEEPING: Final = (
     f"|dead(letter(ed)?)?({WHEN}*|reason)|status(changed|updated){WHEN}*"
 )
 _CONTENT_HASH: Final = "hash|digest|checksum|fingerprint|md5|sha[0-9]"
+_PARTITION: Final = "(kafka|target)?partition(key|id|no|number)?"
 _TENANT: Final = "tenant(id|uuid|key|code|name)?"
 _NOT_A_SOURCE: Final = "inbox|incoming|received|consumed|deadletter|dlq|snapshot|archive|failed"
 _STRINGS: Final = ("text", "enum")
@@ -524,6 +526,11 @@ def unreadable_payload(table: TableFacts) -> str | None:
         if is_payload and rank < best_rank:
             return name
     return None
+
+
+def names_partition(name: str) -> bool:
+    """Return whether a column picks a record's partition, judged by its name."""
+    return bool(re.fullmatch(_PARTITION, plain_name(name)))
 
 
 def names_tenant(name: str) -> bool:

@@ -90,7 +90,7 @@ def discover_config(
     layout, shadow = journal.effective_layout, poller.shadow
     newest = replace(proposal.table, rows=tuple(survey.newest_rows(proposal.table, layout)))
     risks = row_risks(newest, layout, wall_clock_ms())
-    held = held_rows(newest, layout.sent) if layout.sent else None
+    held = held_rows(newest, layout.sent) if journal.replaces_poller else None
     refused = [*risks, held] if held else risks  # a running poller may yet send its held rows
     shadow_counts = list(filter(None, (shadow.counts, shadow.limit))) if shadow else []
     # The file goes into version control, so only standard error quotes rows and records.

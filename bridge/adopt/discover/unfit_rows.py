@@ -35,7 +35,9 @@ _GIVEN_UP: Final = (
     "(is|has)?(errored|failed|dead(letter(ed)?)?|dlq|cancell?ed|discarded|abandoned|givenup|gaveup"
     f"|poison(ed)?|skipped|rejected|quarantined|parked|(on)?hold|held|paused|blocked){WHEN}*"
 )
-_ATTEMPTS: Final = ".*(attempt|retry|retries|tries).*"
+_ATTEMPTS: Final = (
+    "(?!.*(max|limit|left|remain|delay|interval|next|last|after)).*(attempt|retry|tries).*(?<!at)"
+)
 _DUE: Final = (
     "(available|scheduled?|due|visible|eligible|ready|delay(ed)?|defer(red)?)"
     "(at|on|for|from|after|until|time|date|ms|seconds)*|notbefore|enqueuetime"
@@ -45,6 +47,7 @@ _EXPIRY: Final = "expir|(?<!un)(?<!b)lock|(?<!re)lease|valid(?!from|after)|timeo
 _PAST: Final = "creat|add|updat|modif"
 _TIME_NAME: Final = ".*(at|on|for|from|after|until|time|date|stamp|ts|utc|ms|millis|epoch|eta)"
 _CLOCK_SKEW_MS: Final = 60_000
+_WRONG_CLOCK_MS: Final = 15 * 3_600_000  # an application may have stored its local time as UTC
 _ZONES_APART_MS: Final = 26 * 3_600_000  # no two zones differ more
 
 
@@ -75,19 +78,31 @@ def row_risks(table: TableFacts, layout: Layout, now_ms: int) -> list[Risk]:
     return risks
 
 
-def held_rows(table: TableFacts, mark: SentMark) -> Risk | None:
-    """Return the risk of unmarked rows that a poller would not send, by their status or a flag."""
-    unsent = [row for row in table.rows if not mark.matches(row.get(mark.column))]
+def held_rows(table: TableFacts, mark: SentMark | None) -> Risk | None:
+    """Return the risk of rows that a poller would not send, by a status, a flag or their attempts.
+
+    Args:
+        mark: None if the poller marks no row.
+    """
+    sent, unsent = list[SampledRow](), list[SampledRow]()
+    for row in table.rows:
+        (sent if mark and mark.matches(row.get(mark.column)) else unsent).append(row)
     statuses = {name: _held_statuses(table, unsent, name, mark) for name in status_columns(table)}
-    columns = [*filter(statuses.get, statuses), *_holding_flags(table, unsent)]
+    columns = [
+        *filter(statuses.get, statuses),
+        *_holding_flags(table, unsent),
+        *(name for name in _counters(table) if _has_run_out(name, sent, unsent)),
+    ]
     if not columns:
         return None
     what = (
         f"by {listed(columns)}, some unsent rows are not simply waiting: the poller may have given "
         "them up, or they are cancelled or on hold, but bridge would publish them"
     )
-    remedy = f"mark those that must stay unsent in {mark.column}"
-    if mark.values and (held := statuses.get(mark.column)):
+    remedy = "delete those that must stay unsent" + (
+        f", or mark them in {mark.column}" if mark else ""
+    )
+    if mark and mark.values and (held := statuses.get(mark.column)):
         setting = json.dumps({mark.column: [*mark.values, *held]}, ensure_ascii=False)
         remedy = f"name in `columns` the statuses that must stay unsent, as in `sent: {setting}`"
     return Risk("held-rows", what, f"{remedy}; and set the other rows back to waiting")
@@ -106,7 +121,9 @@ def due_columns(table: TableFacts, layout: Layout, now_ms: int) -> Iterator[str]
         elif facts.kind == "time" or re.fullmatch(_TIME_NAME, plain):  # else it may be an id
             # A time that says when something happened is more likely in another zone.
             is_past = name in (layout.timestamp, *marks) or re.search(_PAST, plain)
-            limit_ms = now_ms + (_ZONES_APART_MS if is_past else _CLOCK_SKEW_MS)
+            has_zone = facts.type_name == "timestamp with time zone"
+            leeway_ms = _WRONG_CLOCK_MS if has_zone else _ZONES_APART_MS
+            limit_ms = now_ms + (leeway_ms if is_past else _CLOCK_SKEW_MS)
             is_future = any((time_ms(value) or 0) > limit_ms for value in values)
             was_awaited = not (is_past or name in changing) and _was_awaited(table, layout, name)
             if (is_future or was_awaited) and not re.search(_EXPIRY, plain):
@@ -117,14 +134,13 @@ def _delays(table: TableFacts, layout: Layout, name: str, now_ms: int) -> bool:
     """Return False if the rows show that a due column is unused, or only spaces a row's retries."""
     if name in status_columns(table):
         return True
-    if name == layout.timestamp:  # an event may well be about the future
-        return bool(re.fullmatch(_DUE, plain_name(name)))
     if (mark := layout.sent) and not re.fullmatch(_DUE, plain_name(name)):
         sent = (row for row in table.rows if mark.matches(row.get(mark.column)))
         if any((time_ms(row[name]) or 0) > now_ms + _CLOCK_SKEW_MS for row in sent):
             return False  # the poller has not waited for it
-    counters = [other for other in table.columns if re.fullmatch(_ATTEMPTS, plain_name(other))]
-    counters = [other for other in counters if table.columns[other].kind == "integer"]
+    if name == layout.timestamp:
+        return True
+    counters = _counters(table)
     untried = [row for row in table.rows if all(row[other] in (None, "0") for other in counters)]
     is_for_retries = name in bookkeeping_columns(table)
     if not untried or (is_for_retries and not counters):
@@ -151,10 +167,10 @@ def _delay_ms(row: SampledRow, layout: Layout, name: str) -> int | None:
 
 
 def _held_statuses(
-    table: TableFacts, unsent: list[SampledRow], name: str, mark: SentMark
+    table: TableFacts, unsent: list[SampledRow], name: str, mark: SentMark | None
 ) -> list[str]:
     statuses = {str(row[name]) for row in unsent if row[name]}
-    if name == mark.column:  # `distinct` covers more rows
+    if mark and name == mark.column:  # `distinct` covers more rows
         statuses |= {status for status in table.statuses(name) if not mark.matches(status)}
     # The meaning of a code is unknown, but only one can be that of a new row; likely the lowest.
     codes = sorted(status for status in statuses if status.isdecimal() or len(status) == 1)
@@ -165,9 +181,23 @@ def _held_statuses(
 
 def _holding_flags(table: TableFacts, unsent: list[SampledRow]) -> Iterator[str]:
     for name, facts in table.columns.items():
-        is_flag = facts.kind in ("boolean", "time") and re.fullmatch(_GIVEN_UP, plain_name(name))
+        is_flag = facts.kind in ("boolean", "integer", "time") and re.fullmatch(
+            _GIVEN_UP, plain_name(name)
+        )
         if is_flag and any(SentMark(name).matches(row[name]) for row in unsent):
             yield name
+
+
+def _counters(table: TableFacts) -> list[str]:
+    """Return the columns that count a row's attempts, and not their limit."""
+    names = (name for name, facts in table.columns.items() if facts.kind == "integer")
+    return [name for name in names if re.fullmatch(_ATTEMPTS, plain_name(name))]
+
+
+def _has_run_out(counter: str, sent: list[SampledRow], unsent: list[SampledRow]) -> bool:
+    """Return whether an unsent row has had several attempts, and more than any sent one."""
+    most = max((int(row[counter] or 0) for row in sent), default=0)
+    return any(int(row[counter] or 0) > max(1, most) for row in unsent)
 
 
 def _holds_id(row: SampledRow, payload: str, id_column: str) -> bool:

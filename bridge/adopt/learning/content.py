@@ -175,6 +175,14 @@ class ContentLearner:
             return None
         return Guess(keys, "no column has this time; bridge sends the event's own", unsure=True)
 
+    def _is_in_an_array(self, text: str) -> bool:
+        columns = self._evidence.table.columns
+        return any(
+            all(text in (as_text(pair.row[name]) or "") for pair in self._pairs)
+            for name, facts in columns.items()
+            if facts.kind == "array" and name != self._layout.tag_column
+        )
+
     def _constant(self, found: Sequence[Any], present: Sequence[Any]) -> Guess | None:
         text, count = Counter(map(json_text, present)).most_common(1)[0]
         if count < MAJORITY * len(present) or not text.isprintable():
@@ -186,6 +194,8 @@ class ContentLearner:
             if value is not None and value is not ABSENT and json_text(value) == text
         }
         if len(entities) < _MIN_ENTITIES:
+            return None
+        if self._is_in_an_array(text):  # it only happens to be constant, and has no source
             return None
         keys = _constant_keys(text)
         if count < len(found):

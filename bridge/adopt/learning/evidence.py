@@ -47,6 +47,7 @@ class Evidence:
         copies: further topics with records of the same rows.
         account: sentences that say which topics were read, and which were not.
         unexplained: the topics that the rows or the user name, and whose records have no row.
+        with_tombstones: the topics in which keys are deleted.
     """
 
     table: TableFacts
@@ -57,6 +58,7 @@ class Evidence:
     copies: Sequence[str] = ()
     account: Sequence[str] = ()
     unexplained: Sequence[str] = ()
+    with_tombstones: Collection[str] = ()
 
     def unseen_values(self, source: str | None) -> list[str]:
         """Return the values of a column or path that only rows without a record have, sorted."""
@@ -182,6 +184,7 @@ class TopicSearch:
             record_counts={topic: len(self._records[topic]) for topic in originals},
             copies=sorted(by_topic.keys() - set(originals)),
             account=list(self._account()),
+            with_tombstones=self._topics.with_tombstones,
             unexplained=[
                 name for name in named if self._records.get(name) and name not in by_topic
             ],

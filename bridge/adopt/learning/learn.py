@@ -1,11 +1,11 @@
 """Replace a proposal's guesses by what the poller's records show."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from bridge.admin.text import listed
-from bridge.adopt.discover.guessing import Guess, Guesses, bookkeeping_columns
+from bridge.adopt.discover.guessing import Guess, Guesses, bookkeeping_columns, names_partition
 from bridge.adopt.discover.proposal import JOURNAL, Proposal, Settings, revised
 from bridge.adopt.discover.tables import text_at
 from bridge.adopt.learning.content import ContentLearner
@@ -24,14 +24,21 @@ __all__ = ["Learned", "learn"]
 
 _TAG_KEYS: Final = ("tags", "tags_column", "tags_format", "tags_path")
 _HEADER_KEYS: Final = ("event_type", "headers", "content_type")
+_HEADERS: Final = "header"
+_EMPTY: Final = (None, "", "{}", "[]", "null")
 _DEFAULT_FORMS: Final = {"iso": {"digits": 3, "zone": "Z"}, "sql": {"digits": 0, "zone": "none"}}
 
 
 class Learned(NamedTuple):
-    """A proposal, and sentences about what the records show but no key of it states."""
+    """A proposal, and sentences about what the records show but no key of it states.
+
+    Attributes:
+        unknown_placements: columns by which the poller may put waiting rows in other partitions.
+    """
 
     proposal: Proposal
     caveats: list[str]
+    unknown_placements: Sequence[str] = ()
 
 
 def learn(settings: Settings, proposal: Proposal, evidence: Evidence) -> Learned:
@@ -67,7 +74,7 @@ class _Learner:
         if record_time := record_time_guess(self._evidence, self._layout):
             self._revise(record_time=record_time)
         self._caveats += self._unseen()
-        return Learned(self._proposal, self._caveats)
+        return Learned(self._proposal, self._caveats, self._unknown_placements())
 
     @property
     def _layout(self) -> Layout:
@@ -173,7 +180,15 @@ class _Learner:
 
         columns = dict(self._proposal.columns)
         reason = "the poller's records do not have it"
-        if layout.metadata:
+        if (
+            layout.metadata
+            and self._is_unused(layout.metadata)
+            and _HEADERS in layout.metadata.lower()
+        ):
+            columns["metadata"] = Guess(
+                layout.metadata, "by its name; no record shows it", unsure=True
+            )
+        elif layout.metadata:
             columns["metadata"] = Guess(False, reason)
         if not has_traces:
             columns.pop("trace_context", None)
@@ -236,6 +251,19 @@ class _Learner:
         reason = "it only fills a header that bridge adds"
         self._set_columns({key: Guess(columns[key].value, reason) for key in keys})
 
+    def _is_unused(self, source: str) -> bool:
+        return all(text_at(pair.row, source) in _EMPTY for pair in self._evidence.pairs)
+
+    def _unknown_placements(self) -> list[str]:
+        """Return the columns that seem to pick a partition, and that only unsent rows have set."""
+        table = self._evidence.table
+        unread = (name for name in table.columns if name not in self._layout.names)
+        return [
+            name
+            for name in unread
+            if names_partition(name) and self._is_unused(name) and table.values(name)
+        ]
+
     def _unseen(self) -> Iterator[str]:
         evidence, layout = self._evidence, self._layout
         if evidence.copies:
@@ -249,9 +277,7 @@ class _Learner:
             yield f"No record shows what the poller sends for {listed(types)}."
         known = {*layout.stored_names, *bookkeeping_columns(evidence.table)}
         unset = [
-            name
-            for name in evidence.table.columns
-            if name not in known and all(pair.row[name] is None for pair in evidence.pairs)
+            name for name in evidence.table.columns if name not in known and self._is_unused(name)
         ]
         if unset:
             yield f"No record shows what the poller does with a value in {listed(unset)}."

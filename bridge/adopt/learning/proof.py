@@ -20,6 +20,7 @@ from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import shortened
 from bridge.kafka.canonical_content import canonical_json, is_trace_header
 from bridge.kafka.consume.ranges import LogRecord
+from bridge.kafka.factory import topic_names
 from bridge.layouts import reference
 from bridge.reconcile.content import ComparedRecord, ContentRules, form_of
 from bridge.redact import redact
@@ -133,11 +134,16 @@ def prove(
         else:
             reproduced[pair.record.topic] += 1
 
-    proofs = []
+    proofs, names = [], topic_names(config, journal)
     for topic, records in evidence.record_counts.items():
         found = [] if _may_be_chance([pair for pair, _ in differing[topic]]) else differing[topic]
         compared = reproduced[topic] + len(found)
         first = _at_its_place(*found[0]) if found else None
+        if topic in evidence.with_tombstones and not names.is_compacted(topic):
+            first = first or (
+                "the topic has records without a value, and bridge would park their rows; add "
+                f"`topics: {{compacted: [{topic}]}}` at the top level of the configuration"
+            )
         proofs.append(TopicProof(topic, compared, reproduced[topic], records - compared, first))
     return proofs
 

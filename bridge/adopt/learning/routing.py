@@ -120,7 +120,7 @@ def _by_map(evidence: Evidence, source: str, topics: Mapping[str, str]) -> Topic
     records, unseen = len(evidence.pairs), evidence.unseen_values(source)
     reason = f"a row with another {source} is parked until the map has its topic"
     if len(evidence.record_counts) == 1:
-        reason += "; if all rows go to this one, name it as `tags` in place of `tags_column`"
+        reason += "; if all rows go to this one, name it as `tags` before the first start"
     section = {
         "map": proved(dict(sorted(topics.items())), records),
         "mapped_only": Guess(True, reason, unsure=bool(unseen), seen=unseen),

@@ -47,6 +47,7 @@ class TopicSurvey:
     Attributes:
         partitions: the partition count of each topic, except internal ones.
         unreadable: the topics of which a read of `few` records has left out a partition.
+        with_tombstones: the topics among whose `last_records` were some without a value.
     """
 
     def __init__(self, settings: KafkaSettings) -> None:
@@ -55,6 +56,7 @@ class TopicSurvey:
         self.partitions: dict[str, int] = {}
         self.list_topics()
         self.unreadable: set[str] = set()
+        self.with_tombstones: set[str] = set()
         self._unread: dict[PartitionId, int] | None = None
         self._follower: RangeReader | None = None
         self._opened = ExitStack()
@@ -135,12 +137,15 @@ class TopicSurvey:
         found: dict[PartitionId, deque[LogRecord]] = defaultdict(deque)
         kept_bytes, read_bytes = Counter[PartitionId](), 0
         for record in filter(_is_foreign, self._records(tails, skip_unreadable=few)):
+            if record.value is None:
+                self.with_tombstones.add(record.topic)
+                continue
             at, kept = (record.topic, record.partition), found[record.topic, record.partition]
             kept.append(_abridged(record))
             kept_bytes[at] += len(kept[-1].value or b"")
             while kept_bytes[at] > self._share(_KEPT_BYTES, at) and len(kept) > 1:
                 kept_bytes[at] -= len(kept.popleft().value or b"")
-            read_bytes += len(record.value or b"")
+            read_bytes += len(record.value)
             if read_bytes > _MAX_BYTES or deadline.expired:
                 break
         by_topic: dict[str, list[LogRecord]] = defaultdict(list)
@@ -178,7 +183,7 @@ class TopicSurvey:
 
 
 def _is_foreign(record: LogRecord) -> bool:
-    return record.value is not None and not any(map(record.headers.get, _OWN_HEADERS))
+    return not any(map(record.headers.get, _OWN_HEADERS))
 
 
 def _abridged(record: LogRecord) -> LogRecord:

@@ -30,6 +30,9 @@ _SEARCHED_ROWS: Final = 2_000
 _RIVALS: Final = 100
 """Of the waiting rows with a record's value, so many are compared with it."""
 
+_PARKED_DELETION: Final = 0
+"""Stands for the content of a row without a payload, for which a poller may send a tombstone."""
+
 _EXAMPLES: Final = 3
 _MAX_KINDS: Final = 20
 _OTHER_KINDS: Final = "further parts"
@@ -132,6 +135,8 @@ class ShadowComparison:
             self.report.rows += 1
             number = next(self._numbers)
             contents = [self._content(own.topic, own.value) for own in encoded.records]
+            if encoded.problem and encoded.source and encoded.source.payload is None:
+                contents = [_PARKED_DELETION]
             size = sum(len(value or "") for value in row.values())
             self._waiting[number] = _WaitingRow(row, encoded, contents, size)
             self._waiting_bytes += size
@@ -166,6 +171,8 @@ class ShadowComparison:
     def _pair_equal(self, record: LogRecord) -> bool:
         """Pair a record with a row of its value: the first that agrees, or else the first."""
         rivals = self._by_content.get(self._content(record.topic, record.value), ())
+        if not rivals and record.value is None:
+            rivals = self._by_content.get(_PARKED_DELETION, ())
         first: tuple[int, Contrast | None] | None = None
         for number in islice(rivals, _RIVALS):
             waiting = self._waiting[number]

@@ -62,6 +62,7 @@ class _Topics:
             self._records[record.topic].append(record)
         self.partitions = dict.fromkeys(sorted(self._records), PARTITIONS)
         self.unreadable = set()
+        self.with_tombstones = set()
 
     def readable(self, names):
         return list(names)

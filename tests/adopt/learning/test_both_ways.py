@@ -102,6 +102,22 @@ def test_marked_rows_whose_topic_has_only_other_values_fail_the_proof(run):
     assert found.error.code == "risk-refused"
 
 
+def test_a_header_from_an_array_is_not_taken_for_a_constant(run):
+    facts = _outbox("header_values:array", lambda _: ['["shop"]'])
+    assert run(facts, lambda row: _bare(row, headers={"app": "shop"})).error.code == "risk-refused"
+
+
+def test_a_partition_that_only_a_waiting_row_names_fails_the_proof(run):
+    assert (
+        run(_outbox("partition", lambda n: ["2" if n == 40 else ""])).error.code == "risk-refused"
+    )
+
+
+def test_a_column_of_headers_that_no_row_has_used_stays_with_a_mark(run):
+    found = run(_outbox("headers:json?", lambda _: [None]))
+    assert (found.journal.columns.metadata, found.marks) == ("headers", ["metadata"])
+
+
 def test_records_with_the_time_of_sending_keep_it(run):
     assert run(_outbox()).journal.records.timestamp == "publish"
 
