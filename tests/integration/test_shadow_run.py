@@ -9,6 +9,7 @@ import pytest
 from bridge.admin.context import JournalContext
 from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.adopt.discover.run import discover_config
+from bridge.adopt.discover.tables import Obstacle
 from bridge.adopt.shadow import run
 from bridge.adopt.shadow.feed import open_feed
 from bridge.config.load import load_config
@@ -124,6 +125,20 @@ def test_a_pollers_tombstones_need_a_compacted_topic(outbox):
     assert counts == "2 new rows and 2 records: 1 agree, 1 differ"
     assert ("topics.compacted" in parked, "compacted: [" in proof) == (True, True)
     assert results(topics={"compacted": [outbox.topic]}) == []
+
+
+def test_without_a_log_each_row_of_the_table_is_new_once(outbox, monkeypatch):
+    monkeypatch.setattr(
+        DatabaseSurvey, "obstacles", lambda *_: [Obstacle("log", False, "allow it")]
+    )
+    outbox.add("old")
+    survey = DatabaseSurvey(outbox.url)
+    [table] = survey.tables()
+    with open_feed(survey, table, Layout("outbox", ("id",), None, "body", FixedTags(()))) as feed:
+        outbox.add("a", "b")
+        assert [row["message_key"] for row in feed.new_rows()] == ["a", "b"]
+        outbox.sql("UPDATE outbox SET sent_at = CURRENT_TIMESTAMP")
+        assert (feed.new_rows(), feed.limit.endswith("allow it")) == ([], True)
 
 
 def test_a_run_that_compares_nothing_fails(outbox):

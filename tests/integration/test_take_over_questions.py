@@ -93,6 +93,7 @@ def test_a_failed_proof_stops_the_first_start(outbox):
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.sampled
 @_READERS
 @pytest.mark.parametrize("written", ["before init", "after init"])
 def test_a_deleting_poller_that_ran_after_init_stops_the_first_start(outbox, log, written):
@@ -112,6 +113,7 @@ def test_a_deleting_poller_that_ran_after_init_stops_the_first_start(outbox, log
     assert outbox.consumed() == outbox.written
 
 
+@pytest.mark.sampled
 @_READERS
 @pytest.mark.parametrize("poller", ["marks", "deletes", "keeps its last id"])
 def test_a_second_hand_over_repeats_no_row_and_reports_no_loss(outbox, log, poller):
@@ -147,6 +149,7 @@ def test_a_second_hand_over_repeats_no_row_and_reports_no_loss(outbox, log, poll
     assert numbers == sorted(set(numbers))
 
 
+@pytest.mark.sampled
 @_READERS
 def test_a_second_cut_over_beside_another_services_records(outbox, log, monkeypatch):
     def publish_beside_another_service(*arguments):

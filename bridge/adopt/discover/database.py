@@ -20,6 +20,7 @@ from sqlalchemy import (
     or_,
     select,
     table,
+    true,
 )
 from sqlalchemy import text as statement
 from sqlalchemy.exc import DBAPIError
@@ -215,6 +216,14 @@ class DatabaseSurvey:
         with self._reading() as conn, suppress(DBAPIError):
             return self._newest(conn, facts, _newest_by(facts, layout), _ROWS, condition)
         return None
+
+    def has_fewer_rows(self, facts: TableFacts, count: int) -> bool:
+        """Return whether the table is known to have fewer rows than that."""
+        source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
+        last = select(true()).select_from(source).limit(1).offset(count - 1)
+        with self._reading() as conn, suppress(DBAPIError):
+            return conn.scalar(last) is None
+        return False
 
     def _newest(
         self,

@@ -14,6 +14,7 @@ from bridge.admin.text import listed
 from bridge.adopt.discover.guessing import (
     bookkeeping_columns,
     mark_columns,
+    names_partition,
     status_columns,
     time_ms,
 )
@@ -75,6 +76,13 @@ def row_risks(table: TableFacts, layout: Layout, now_ms: int) -> list[Risk]:
             "the sequence first, nothing is wrong"
         )
         risks.append(Risk("updated-payload", what, remedy))
+    if placing := list(_new_placements(table, layout)):
+        what = (
+            f"only unsent rows have a value in {listed(placing)}, by which the poller may pick "
+            "their partition, but bridge picks it by the key"
+        )
+        remedy = "let the poller send them, and run `bridge discover` again"
+        risks.append(Risk("changed-records", what, remedy))
     return risks
 
 
@@ -164,6 +172,17 @@ def _was_awaited(table: TableFacts, layout: Layout, name: str) -> bool:
 def _delay_ms(row: SampledRow, layout: Layout, name: str) -> int | None:
     due_ms, written_ms = time_ms(row[name]), time_ms(value_at(row, layout.timestamp))
     return None if due_ms is None or written_ms is None else due_ms - written_ms
+
+
+def _new_placements(table: TableFacts, layout: Layout) -> Iterator[str]:
+    """Yield the unread columns that seem to pick a partition, and that no record can show."""
+    if (mark := layout.sent) is None:
+        return
+    sent = [row for row in table.rows if mark.matches(row.get(mark.column))]
+    for name in filter(names_partition, table.columns):
+        is_new = table.values(name) and sent and not any(row[name] for row in sent)
+        if is_new and name not in layout.names:
+            yield name
 
 
 def _held_statuses(

@@ -48,6 +48,7 @@ class Evidence:
         account: sentences that say which topics were read, and which were not.
         unexplained: the topics that the rows or the user name, and whose records have no row.
         with_tombstones: the topics in which keys are deleted.
+        is_emptied: the table has fewer rows than have left it, so it keeps no history.
     """
 
     table: TableFacts
@@ -59,6 +60,7 @@ class Evidence:
     account: Sequence[str] = ()
     unexplained: Sequence[str] = ()
     with_tombstones: Collection[str] = ()
+    is_emptied: bool = False
 
     def unseen_values(self, source: str | None) -> list[str]:
         """Return the values of a column or path that only rows without a record have, sorted."""
@@ -71,6 +73,7 @@ class SeenRows:
 
     def __init__(self, database: DatabaseSurvey, table: TableFacts, layout: Layout) -> None:
         self._table = table
+        self._database = database
         self._read = partial(database.newest_rows, table, layout)
         self._read_others = partial(database.rows_of_other_kinds, table, layout)
         kinds = (layout.tag_column, layout.event_type)
@@ -90,6 +93,11 @@ class SeenRows:
         """The numbers of the rows that the last read no longer returned."""
         present = self._present | self._older
         return {number for number, key in enumerate(self._rows) if key not in present}
+
+    def is_emptied(self) -> bool:
+        """Count the table: a row is also among `deleted` if newer ones have displaced it."""
+        gone = len(self.deleted)
+        return gone > 0 and self._database.has_fewer_rows(self._table, gone)
 
     def refresh(self) -> bool:
         """Read the newest rows again; return whether that has changed what is known."""
@@ -184,6 +192,7 @@ class TopicSearch:
             record_counts={topic: len(self._records[topic]) for topic in originals},
             copies=sorted(by_topic.keys() - set(originals)),
             account=list(self._account()),
+            is_emptied=self._rows.is_emptied(),
             with_tombstones=self._topics.with_tombstones,
             unexplained=[
                 name for name in named if self._records.get(name) and name not in by_topic

@@ -1,11 +1,11 @@
 """Replace a proposal's guesses by what the poller's records show."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from bridge.admin.text import listed
-from bridge.adopt.discover.guessing import Guess, Guesses, bookkeeping_columns, names_partition
+from bridge.adopt.discover.guessing import Guess, Guesses, bookkeeping_columns
 from bridge.adopt.discover.proposal import JOURNAL, Proposal, Settings, revised
 from bridge.adopt.discover.tables import text_at
 from bridge.adopt.learning.content import ContentLearner
@@ -24,21 +24,15 @@ __all__ = ["Learned", "learn"]
 
 _TAG_KEYS: Final = ("tags", "tags_column", "tags_format", "tags_path")
 _HEADER_KEYS: Final = ("event_type", "headers", "content_type")
-_HEADERS: Final = "header"
 _EMPTY: Final = (None, "", "{}", "[]", "null")
 _DEFAULT_FORMS: Final = {"iso": {"digits": 3, "zone": "Z"}, "sql": {"digits": 0, "zone": "none"}}
 
 
 class Learned(NamedTuple):
-    """A proposal, and sentences about what the records show but no key of it states.
-
-    Attributes:
-        unknown_placements: columns by which the poller may put waiting rows in other partitions.
-    """
+    """A proposal, and sentences about what the records show but no key of it states."""
 
     proposal: Proposal
     caveats: list[str]
-    unknown_placements: Sequence[str] = ()
 
 
 def learn(settings: Settings, proposal: Proposal, evidence: Evidence) -> Learned:
@@ -74,7 +68,7 @@ class _Learner:
         if record_time := record_time_guess(self._evidence, self._layout):
             self._revise(record_time=record_time)
         self._caveats += self._unseen()
-        return Learned(self._proposal, self._caveats, self._unknown_placements())
+        return Learned(self._proposal, self._caveats)
 
     @property
     def _layout(self) -> Layout:
@@ -99,8 +93,8 @@ class _Learner:
         }
         columns["sent"] = sent_mark(self._evidence, self._layout)
         self._revise(keys=keys, columns=columns)
-        sent, may_clean_up = columns["sent"], self._proposal.delete_after_ms is not None
-        if sent.value is False and sent.proved and may_clean_up:
+        deletes = columns["sent"].value is False and self._evidence.is_emptied
+        if deletes and self._proposal.delete_after_ms is not None:
             reason = "deletes each published row, as the poller did"
             self._revise(keys=keys | {"delete_after_ms": Guess(0, reason)})
         layout = self._layout
@@ -169,27 +163,16 @@ class _Learner:
 
     def _drop_guessed_headers(self) -> None:
         """Send no column that the records lack, except the row's id. Later steps add the others."""
-        layout, sent = (
-            self._layout,
-            {name for pair in self._evidence.pairs for name in pair.record.headers},
-        )
+        layout = self._layout
+        sent = {name for pair in self._evidence.pairs for name in pair.record.headers}
         has_traces = any(map(is_trace_header, sent))
 
         def is_kept(name: str) -> bool:
             return name in sent or (has_traces and is_trace_header(name))
 
         columns = dict(self._proposal.columns)
-        reason = "the poller's records do not have it"
-        if (
-            layout.metadata
-            and self._is_unused(layout.metadata)
-            and _HEADERS in layout.metadata.lower()
-        ):
-            columns["metadata"] = Guess(
-                layout.metadata, "by its name; no record shows it", unsure=True
-            )
-        elif layout.metadata:
-            columns["metadata"] = Guess(False, reason)
+        if layout.metadata:
+            columns["metadata"] = self._unproved_metadata(layout.metadata)
         if not has_traces:
             columns.pop("trace_context", None)
         own = (layout.identity, layout.id, columns.get("trace_context", Guess(None)).value)
@@ -199,6 +182,12 @@ class _Learner:
         placed = self._proposal.records.get("headers", {})
         headers = {name: guess for name, guess in placed.items() if is_kept(name)}
         self._revise(columns=columns, records={**self._proposal.records, "headers": headers})
+
+    def _unproved_metadata(self, column: str) -> Guess:
+        """A column that is named for headers stays if the records had no chance to show it."""
+        if "header" in column.lower() and self._is_unused(column):
+            return Guess(column, "by its name; no record shows it", unsure=True)
+        return Guess(False, "the poller's records do not have it")
 
     def _learn_metadata(self) -> None:
         """Find a column whose members are headers, which may have other names in each row."""
@@ -253,16 +242,6 @@ class _Learner:
 
     def _is_unused(self, source: str) -> bool:
         return all(text_at(pair.row, source) in _EMPTY for pair in self._evidence.pairs)
-
-    def _unknown_placements(self) -> list[str]:
-        """Return the columns that seem to pick a partition, and that only unsent rows have set."""
-        table = self._evidence.table
-        unread = (name for name in table.columns if name not in self._layout.names)
-        return [
-            name
-            for name in unread
-            if names_partition(name) and self._is_unused(name) and table.values(name)
-        ]
 
     def _unseen(self) -> Iterator[str]:
         evidence, layout = self._evidence, self._layout

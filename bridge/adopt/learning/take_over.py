@@ -163,13 +163,8 @@ def _report(settings: Settings, guessed: Proposal, evidence: Evidence) -> Poller
         learned = learn(settings, guessed, evidence)
     except ConfigError as error:
         learned = Learned(guessed, [f"No configuration gives the poller's records: {error.what}"])
-    proposal, caveats, placements = learned
+    proposal, caveats = learned
     proofs = prove(proposal.config, JOURNAL, evidence)
-    if placements:
-        moved = (
-            f"waiting rows have a value in {listed(placements)}, but only the key picks a partition"
-        )
-        proofs = [proof._replace(difference=proof.difference or moved) for proof in proofs]
     if differing := [proof.topic for proof in proofs if proof.difference]:
         caveats = [f"Consumers of {listed(differing)} would get other records.", *caveats]
     sent = proposal.columns.get("sent")

@@ -147,8 +147,9 @@ def discover(monkeypatch, folder, table, sent, partitioner="murmur2", **options)
     found = run.discover_config(
         url, BROKERS, app=None, table=None, helm=False, environ={}, **options
     )
-    # A proof that fails is an error, and nothing else is.
-    assert (found.error is not None) == ("first difference" in "\n".join(found.notes)), found.error
+    # A proof that fails is an error, and a risk is. Nothing else is.
+    assert found.error is None or found.error.code == "risk-refused", found.error
+    assert found.error or "first difference" not in "\n".join(found.notes)
     (folder / "bridge.yaml").write_text(found.yaml)
     config = load_config(folder / "bridge.yaml", {})
     return Discovered(table, found.yaml, "\n".join(found.notes), config, found.error)

@@ -107,7 +107,7 @@ def test_a_header_from_an_array_is_not_taken_for_a_constant(run):
     assert run(facts, lambda row: _bare(row, headers={"app": "shop"})).error.code == "risk-refused"
 
 
-def test_a_partition_that_only_a_waiting_row_names_fails_the_proof(run):
+def test_a_partition_that_only_a_waiting_row_names_is_refused(run):
     assert (
         run(_outbox("partition", lambda n: ["2" if n == 40 else ""])).error.code == "risk-refused"
     )
