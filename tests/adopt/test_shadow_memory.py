@@ -1,4 +1,4 @@
-"""A shadow run's memory does not grow with its duration."""
+"""A shadow run pairs within a window, so its memory does not grow with its duration."""
 
 import gc
 import json
@@ -10,15 +10,29 @@ from tests.adopt.learning.fakes import PARTITIONS, Sent, log_records
 from tests.adopt.test_guesses import table
 
 
-def test_neither_lost_rows_nor_stray_records_nor_differences_pile_up(monkeypatch):
-    monkeypatch.setattr(comparison, "_MAX_WAITING", 50)
+def _comparison():
     columns = {"id": "id", "persistence_id": "key", "payload": "payload", "tags": "orders"}
     journal = {"url": "postgresql://shop@127.0.0.1/shop", "layout": "custom", "table": "outbox"}
     journal |= {"columns": columns, "topics": {"name": "{tag}"}}
     kafka = {"bootstrap_servers": "127.0.0.1:9092"}
     config = Config.model_validate({"app": "shop", "kafka": kafka, "journals": {"o": journal}})
     facts = table("outbox", "id:serial key payload:json")
-    shadow = comparison.ShadowComparison(config, "o", facts, {"orders": PARTITIONS})
+    return comparison.ShadowComparison(config, "o", facts, {"orders": PARTITIONS})
+
+
+def test_a_row_that_arrives_long_after_its_record_is_not_lost():
+    shadow, values = _comparison(), ['{"n": 1}', '{"n": 2}']
+    for records in ([Sent("orders", "k", values[0])], [], []):
+        shadow.add_records(log_records(records))
+    shadow.add_rows([{"id": value, "key": "k", "payload": value} for value in values])
+    shadow.add_records(log_records([Sent("orders", "k", values[1])]))
+    assert shadow.finish().counts == "2 new rows and 2 records: 2 agree"
+
+
+def test_neither_lost_rows_nor_stray_records_nor_differences_pile_up(monkeypatch):
+    monkeypatch.setattr(comparison, "_MAX_WAITING", 50)
+    monkeypatch.setattr(comparison, "_KEPT_RECORD_BYTES", 50_000)
+    shadow = _comparison()
 
     def blocks_after(rounds):
         for number in rounds:

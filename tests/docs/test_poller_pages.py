@@ -182,7 +182,7 @@ def _follow(page, outbox, folder, port, *, log, deletes):
                 proof = shell.run(discover.replace(" >", " --watch 2 >") if deletes else discover)
                 assert re.search(_proof(page, outbox.topic), proof), proof
                 _check_and_edit(folder / "bridge.yaml", configuration, log=log, deletes=deletes)
-                assert " agree" in shell.run(shadow.replace("86400", "2"))
+                assert " agree" in shell.run(shadow.replace("86400", "3"))
             assert "are marked as sent" in shell.run(init) or deletes
             _add_an_old_row(outbox)
             shell.run(first_start)

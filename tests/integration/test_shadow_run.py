@@ -32,37 +32,55 @@ def outbox(request, tmp_path, kafka, app, monkeypatch):
     return stage
 
 
-def _traffic(outbox, send):
-    """Return a progress callback that lets a deleting poller serve 130 rows, once."""
-    numbers = iter(range(130))
+class _Watch:
+    """A deadline and a progress callback: it runs a poller, and ends once all its rows were seen.
 
-    def progress(_state):
-        producer = outbox.producer(partitioner="murmur2")
-        for n in numbers:
-            body = json.dumps({"n": n, "ref": str(uuid.uuid4())})
-            outbox.sql(_INSERT, topic=outbox.topic, key=f"k{n % 9}", body=body)
-            outbox.sql("DELETE FROM outbox")
-            if record := send(n, {"value": body, "key": f"k{n % 9}"}):
-                producer.produce(outbox.topic, **record)
-        assert producer.flush(30) == 0
+    The records are sent at a later call, so that no result depends on how far the log has lagged.
+    """
 
-    return progress
+    elapsed_s = 0.0
+
+    def __init__(self, monkeypatch, outbox, bodies, send=lambda _, record: record, *, deletes=True):
+        self.expired = False
+        self._outbox, self._bodies, self._send, self._deletes = outbox, bodies, send, deletes
+        self._has_written = False
+        for module in ("bridge.ops.check.shadow", "bridge.adopt.learning.take_over"):
+            monkeypatch.setattr(f"{module}.Deadline", lambda _seconds: self)
+
+    def __call__(self, state):
+        if not self._has_written:
+            self._has_written = True
+            for n, body in enumerate(self._bodies):
+                self._outbox.sql(_INSERT, topic=self._outbox.topic, key=f"k{n % 9}", body=body)
+                self._outbox.sql("DELETE FROM outbox" if self._deletes else "SELECT 1")
+        elif f" {len(self._bodies)} new rows" in state and not self.expired:
+            producer = self._outbox.producer(partitioner="murmur2")
+            for n, body in enumerate(self._bodies):
+                if record := self._send(n, {"value": body, "key": f"k{n % 9}"}):
+                    producer.produce(self._outbox.topic, **record)
+            assert producer.flush(30) == 0
+            self.expired = True
 
 
-def _checked(outbox, send):
+def _bodies(count):
+    return [json.dumps({"n": n, "ref": str(uuid.uuid4())}) for n in range(count)]
+
+
+def _checked(monkeypatch, outbox, send):
     outbox.configure_for(log=True, columns={"sent": False})
     config = load_config(outbox.bridge.config, {})
     context = JournalContext(config, next(iter(config.journals)))
-    return [(one.level, one.what) for one in check_in_shadow(context, 4, _traffic(outbox, send))]
+    watch = _Watch(monkeypatch, outbox, _bodies(130), send)
+    return [(one.level, one.what) for one in check_in_shadow(context, 1, watch)]
 
 
-def test_every_short_lived_row_is_compared(outbox):
-    found = _checked(outbox, lambda _, record: record)
+def test_every_short_lived_row_is_compared(monkeypatch, outbox):
+    found = _checked(monkeypatch, outbox, lambda _, record: record)
     assert found == [("ok", "130 new rows and 130 records: 130 agree")]
     assert len(outbox.records()) == 130
 
 
-def test_each_difference_and_each_lost_row_is_counted(outbox):
+def test_each_difference_and_each_lost_row_is_counted(monkeypatch, outbox):
     def send(n, record):
         if n in (7, 8):
             return None
@@ -70,7 +88,7 @@ def test_each_difference_and_each_lost_row_is_counted(outbox):
             return record | {"value": json.dumps({"data": json.loads(record["value"])})}
         return record | {"headers": {"urgent": "yes"}} if n % 50 == 0 else record
 
-    counts, headers, members, lost = (what for _, what in _checked(outbox, send))
+    counts, headers, members, lost = (what for _, what in _checked(monkeypatch, outbox, send))
     assert counts == (
         "130 new rows and 128 records: 124 agree, 4 differ, 2 rows were passed over by the poller"
     )
@@ -79,7 +97,7 @@ def test_each_difference_and_each_lost_row_is_counted(outbox):
     assert lost.endswith("the row 8; the row 9")
 
 
-def test_discover_learns_from_rows_that_no_read_of_the_table_sees(outbox):
+def test_discover_learns_from_rows_that_no_read_of_the_table_sees(monkeypatch, outbox):
     def send(_, record):
         return record | {"value": json.dumps({"data": json.loads(record["value"])})}
 
@@ -90,8 +108,8 @@ def test_discover_learns_from_rows_that_no_read_of_the_table_sees(outbox):
         table=None,
         helm=False,
         environ={},
-        watch_s=4,
-        progress=_traffic(outbox, send),
+        watch_s=1,
+        progress=_Watch(monkeypatch, outbox, _bodies(130), send),
     )
     assert found.error is None
     assert "130 new rows and 130 records: 130 agree" in found.yaml
@@ -99,7 +117,7 @@ def test_discover_learns_from_rows_that_no_read_of_the_table_sees(outbox):
     assert "\n    delete_after_ms: 0 " in found.yaml
 
 
-def test_a_pollers_tombstones_need_a_compacted_topic(outbox):
+def test_a_pollers_tombstones_need_a_compacted_topic(monkeypatch, outbox):
     outbox.sql("DROP TABLE outbox")
     outbox.sql(
         "CREATE TABLE outbox (id serial PRIMARY KEY, topic text, message_key text, body text)"
@@ -109,16 +127,8 @@ def test_a_pollers_tombstones_need_a_compacted_topic(outbox):
         columns = {"sent": False, "timestamp": None}
         outbox.configure_for(log=True, columns=columns, more=more)
         context = JournalContext(load_config(outbox.bridge.config, {}), "orders")
-        bodies = iter([json.dumps({"ref": str(uuid.uuid4())}), None])
-
-        def progress(_state):
-            producer = outbox.producer(partitioner="murmur2")
-            for body in bodies:
-                outbox.sql(_INSERT, topic=outbox.topic, key="k", body=body)
-                producer.produce(outbox.topic, body, "k")
-            assert producer.flush(30) == 0
-
-        found = [*check_in_shadow(context, 3, progress), *check_poller_records(context)]
+        watch = _Watch(monkeypatch, outbox, [*_bodies(1), None], deletes=False)
+        found = [*check_in_shadow(context, 1, watch), *check_poller_records(context)]
         return [one.what for one in found if one.level == "error"]
 
     counts, parked, proof = results()

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field, replace
 from itertools import count, islice
 from typing import Final, NamedTuple
 
+from cachetools import FIFOCache
+
 from bridge.admin.text import printable
 from bridge.adopt.discover.sample import encoded_rows
 from bridge.adopt.discover.tables import SampledRow, TableFacts
@@ -26,6 +28,8 @@ __all__ = ["ShadowComparison", "ShadowReport"]
 
 _MAX_WAITING: Final = 20_000
 _MAX_WAITING_BYTES: Final = 32 * 2**20
+_KEPT_RECORD_BYTES: Final = 16 * 2**20
+_RECORD_OVERHEAD: Final = 500
 _SEARCHED_ROWS: Final = 2_000
 _RIVALS: Final = 100
 """Of the waiting rows with a record's value, so many are compared with it."""
@@ -117,6 +121,7 @@ class ShadowComparison:
         self._waiting_bytes = 0
         self._by_content: dict[int, dict[int, None]] = defaultdict(dict)
         self._unpaired: list[LogRecord] = []
+        self._without_row = FIFOCache[int, LogRecord](_KEPT_RECORD_BYTES, _size_of)
         self._last_paired = -1
         self.report = ShadowReport()
 
@@ -142,6 +147,7 @@ class ShadowComparison:
             self._waiting_bytes += size
             for content in contents:
                 self._by_content[content][number] = None
+            self._pair_late(number)
             while len(self._waiting) > _MAX_WAITING or self._waiting_bytes > _MAX_WAITING_BYTES:
                 self._give_up(next(iter(self._waiting)))
 
@@ -192,13 +198,24 @@ class ShadowComparison:
         table = replace(self._table, rows=tuple(self._waiting[number].row for number in numbers))
         layout = self._config.journals[self._journal].effective_layout
         payload = None if layout.payload == layout.identity else layout.payload
-        paired = 0
+        left = {id(record): record for record in records}
         for pair in RowIndex(table, payload).pairs(records):
             if waiting := self._waiting.get(number := numbers[pair.row_number]):
                 difference = self._comparer.difference(pair.record, waiting.encoded)
-                self._count(pair.record, number, difference)
-                paired += 1
-        self.report.without_row += len(records) - paired
+                self._count(left.pop(id(pair.record)), number, difference)
+        self.report.without_row += len(left)
+        for record in left.values():
+            self._without_row[self._content(record.topic, record.value)] = record
+
+    def _pair_late(self, number: int) -> None:
+        """Pair a row that a lagging log has shown only well after its record."""
+        waiting = self._waiting[number]
+        for content in waiting.contents:
+            record = self._without_row.get(content)
+            if record and self._comparer.difference(record, waiting.encoded) is None:
+                self.report.without_row -= 1
+                self._count(self._without_row.pop(content), number, None)
+                return
 
     def _count(self, record: LogRecord, number: int, difference: Contrast | None) -> None:
         report = self.report
@@ -236,3 +253,7 @@ class ShadowComparison:
     def _add_example(self, kind: str, text: str) -> None:
         if len(self.report.examples[kind]) < _EXAMPLES:
             self.report.examples[kind].append(printable(text))
+
+
+def _size_of(record: LogRecord) -> int:
+    return _RECORD_OVERHEAD + len(record.value or b"") + sum(map(len, record.headers.values()))
