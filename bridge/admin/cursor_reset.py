@@ -81,9 +81,8 @@ class CursorReset:
         """Give them their former partitions, which the new cursors forget, so that no key moves."""
         topics, names = self._context.topics, self._context.names
         had = {topic.name: topic.partitions for cursor in self._cursors for topic in cursor.topics}
-        deleted = filter(names.routes_to, sorted(had.keys() - self._start.topic_ids.keys()))
-        for name in deleted if topics.defaults.create else ():
-            if had[name] != topics.defaults.partitions:
+        for name in filter(names.routes_to, sorted(had.keys() - self._start.topic_ids.keys())):
+            if topics.defaults.create and had[name] != topics.defaults.partitions:
                 topics.create([name], had[name], topics.defaults.settings_of(name))
 
     def _publish(self, row_filter: RowFilter) -> None:
