@@ -2,7 +2,7 @@
 
 from bridge.admin.text import printable
 from bridge.adopt.discover.guessing import unreadable_payload
-from bridge.adopt.discover.tables import TableFacts
+from bridge.adopt.discover.tables import TableFacts, quoted_name
 from bridge.errors import SetupError
 
 __all__ = ["require_readable_payload"]
@@ -18,16 +18,11 @@ def require_readable_payload(table: TableFacts) -> None:
     hint = "change the column to a text, JSON or binary type, or name another table with --table"
     if type_name == "oid":
         what += ", so the row holds only a reference to a large object"
-        column = _quoted(name)
-        alter = f"ALTER TABLE {_quoted(table.schema)}.{_quoted(table.name)} ALTER {column} TYPE"
+        column = quoted_name(name)
+        alter = f"ALTER TABLE {quoted_name(table.schema, table.name)} ALTER {column} TYPE"
         hint = (
             "stop the application, make it store the payload in the row (in JPA, remove @Lob), "
             f"and run `{alter} text USING convert_from(lo_get({column}), 'UTF8')` for a string, "
             f"or `{alter} bytea USING lo_get({column})` for bytes"
         )
     raise SetupError(printable(what), printable(hint), code="journal-unfit")
-
-
-def _quoted(name: str) -> str:
-    escaped = name.replace('"', '""')
-    return f'"{escaped}"'

@@ -15,6 +15,7 @@ __all__ = [
     "TableFacts",
     "key_text",
     "plain_name",
+    "quoted_name",
     "text_at",
     "value_at",
 ]
@@ -100,6 +101,11 @@ def key_text(value: object) -> str:
 def plain_name(name: str) -> str:
     """Return the name of a column or a path's last member, in lower case without separators."""
     return re.sub("[^a-z0-9]", "", reference(name).header.lower())
+
+
+def quoted_name(*parts: str) -> str:
+    """Return a name, which may have a schema, as a hint's statement for PostgreSQL needs it."""
+    return ".".join('"' + part.replace('"', '""') + '"' for part in parts)
 
 
 def value_at(row: SampledRow, name: str | None) -> object:

@@ -11,6 +11,7 @@ from bridge.adopt.discover.tables import text_at
 from bridge.adopt.learning.content import ContentLearner
 from bridge.adopt.learning.documents import parsed
 from bridge.adopt.learning.evidence import Evidence
+from bridge.adopt.learning.header_arrays import header_array_remedy
 from bridge.adopt.learning.proof import differing_headers
 from bridge.adopt.learning.routing import key_columns, partitioner_guess, topic_rule
 from bridge.adopt.learning.sent_mark import needs_cut_over, sent_mark
@@ -204,6 +205,8 @@ class _Learner:
             if any(objects) and all(are_headers):
                 self._set_columns({"metadata": proved(column, len(pairs))})
                 return
+        if remedy := header_array_remedy(self._evidence):
+            self._caveats.append(remedy)
 
     def _learn_headers(self) -> None:
         content = ContentLearner(self._evidence, self._layout)

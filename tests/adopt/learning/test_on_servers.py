@@ -192,6 +192,43 @@ def test_a_poller_that_deletes_its_rows_is_watched(database_url, tmp_path, kafka
     assert "cut-over" not in found.err
 
 
+def test_the_remedy_for_headers_in_arrays_keeps_them(database_url, tmp_path, kafka, app):
+    outbox = PolledOutbox(tmp_path, database_url, kafka.bootstrap_servers, app)
+    outbox.sql('ALTER TABLE outbox ADD "Header Keys" text[], ADD header_values text[]')
+    insert = (
+        'INSERT INTO outbox (topic, message_key, body, "Header Keys", header_values) '
+        "VALUES (:topic, :key, :body, :names, :values)"
+    )
+
+    def add(key, names, values):
+        body = json.dumps({"ref": str(uuid.uuid4())})
+        outbox.sql(insert, topic=outbox.topic, key=key, body=body, names=names, values=values)
+        return body
+
+    producer = outbox.producer()
+    for n in range(30):
+        headers = {f"h{n % 3}": f'say "{uuid.uuid4()}"', "app": "shop"}
+        body = add(f"k{n % 5}", list(headers), list(headers.values()))
+        producer.produce(outbox.topic, body, f"k{n % 5}", headers=headers)
+    admin = AdminClient({"bootstrap.servers": outbox.servers})
+    admin.create_topics([NewTopic(outbox.topic, 4)])[outbox.topic].result(30)
+    assert producer.flush(30) == 0
+    outbox.sql("UPDATE outbox SET sent_at = now()")
+    add("k0", ["waiting"], ["1"])
+
+    arguments = (outbox.url, "--bootstrap-servers", outbox.servers, "--app", app)
+    refused = outbox.bridge.end_of_call("discover", *arguments)
+    assert refused.code == 3
+    outbox.sql(re.search("Run `(ALTER TABLE .*?)`, and then", refused.err)[1])
+    assert f"30 of 30 records of `{outbox.topic}` reproduced" in discover(outbox).err
+
+    outbox.bridge.call("init")
+    add("k0", ["new", "without a value"], ["2"])
+    outbox.drain()
+    waiting, new = [dict(one.headers) for one in outbox.records() if one.key == b"k0"][-2:]
+    assert (waiting["waiting"], new["new"]) == (b"1", b"2")
+
+
 def test_without_brokers_the_table_alone_decides(database_url, tmp_path, app):
     outbox = PolledOutbox(tmp_path, database_url, "unused", app)
     outbox.add("k")
