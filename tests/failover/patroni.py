@@ -101,8 +101,13 @@ class _Node:
     def request(self, path: str, body: Any = None, method: str | None = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(f"http://{self._api}{path}", data, method=method)
-        with _HTTP.open(request, timeout=_LIMIT_S) as response:
-            return response.read()
+        try:
+            with _HTTP.open(request, timeout=_LIMIT_S) as response:
+                return response.read()
+        except urllib.error.HTTPError as error:
+            with error:  # it holds the connection
+                error.add_note(error.read().decode())
+            raise
 
     def hands_over_to(self, standby: _Node) -> bool:
         """Request a switch-over. Return False if the standby is not yet synchronous.
@@ -113,10 +118,8 @@ class _Node:
         try:
             self.request("/switchover", {"leader": self.name, "candidate": standby.name})
         except urllib.error.HTTPError as error:
-            reason = error.read().decode()
-            if reason == "candidate name does not match with sync_standby":
+            if "candidate name does not match with sync_standby" in error.__notes__:
                 return False
-            error.add_note(reason)
             raise
         return True
 
