@@ -12,7 +12,9 @@ __all__ = ["TempDatabase"]
 CACHE_KIB = 16_384
 """Memory for the page cache, and for each sort before it spills to disk."""
 
+# Larger pages need fewer system calls, once the tables exceed the cache.
 _PRAGMAS = """
+PRAGMA page_size = 16384;
 PRAGMA journal_mode = OFF;
 PRAGMA synchronous = OFF;
 PRAGMA locking_mode = EXCLUSIVE;
@@ -35,8 +37,7 @@ class TempDatabase:
         self._db = sqlite3.connect(
             "", isolation_level=None, cached_statements=16, check_same_thread=False
         )
-        self._db.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
-        self._db.executescript(_PRAGMAS + tables)
+        self._db.executescript(f"{_PRAGMAS} PRAGMA cache_size = -{CACHE_KIB}; {tables}")
         self._db.execute("BEGIN")
 
     def __enter__(self) -> Self:
