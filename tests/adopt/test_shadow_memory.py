@@ -4,18 +4,21 @@ import gc
 import json
 import sys
 
+import pytest
+
 from bridge.adopt.shadow import comparison
 from bridge.config import Config
-from tests.adopt.learning.fakes import PARTITIONS, Sent, log_records
+from tests.adopt.learning.fakes import PARTITIONS, Sent, log_records, uid
 from tests.adopt.test_guesses import table
 
 
-def _comparison():
+def _comparison(**settings):
     columns = {"id": "id", "persistence_id": "key", "payload": "payload", "tags": "orders"}
     journal = {"url": "postgresql://shop@127.0.0.1/shop", "layout": "custom", "table": "outbox"}
     journal |= {"columns": columns, "topics": {"name": "{tag}"}}
     kafka = {"bootstrap_servers": "127.0.0.1:9092"}
-    config = Config.model_validate({"app": "shop", "kafka": kafka, "journals": {"o": journal}})
+    settings |= {"app": "shop", "kafka": kafka, "journals": {"o": journal}}
+    config = Config.model_validate(settings)
     facts = table("outbox", "id:serial key payload:json")
     return comparison.ShadowComparison(config, "o", facts, {"orders": PARTITIONS})
 
@@ -27,6 +30,23 @@ def test_a_row_that_arrives_long_after_its_record_is_not_lost():
     shadow.add_rows([{"id": value, "key": "k", "payload": value} for value in values])
     shadow.add_records(log_records([Sent("orders", "k", values[1])]))
     assert shadow.finish().counts == "2 new rows and 2 records: 2 agree"
+
+
+@pytest.mark.parametrize("value", [None, "{}", '{"status": "paid"}'])
+def test_the_record_of_an_earlier_row_takes_no_row_of_another_key(value):
+    shadow = _comparison(topics={"compacted": ["orders"]})
+    shadow.add_rows([{"id": "1", "key": "a", "payload": value}])
+    for keys in (["earlier"], [], ["a"]):
+        records = log_records(Sent("orders", key, value) for key in keys)
+        shadow.add_records(record._replace(value=value and record.value) for record in records)
+    assert shadow.finish().counts == "1 new rows and 2 records: 1 agree, 1 records have no new row"
+
+
+def test_a_distinctive_value_under_another_key_is_a_difference():
+    shadow, value = _comparison(), json.dumps({"order": uid(1)})
+    shadow.add_rows([{"id": "1", "key": "a", "payload": value}])
+    shadow.add_records(log_records([Sent("orders", "order:a", value)]))
+    assert shadow.finish().differing == {"the key": 1}
 
 
 def test_neither_lost_rows_nor_stray_records_nor_differences_pile_up(monkeypatch):

@@ -27,6 +27,8 @@ from bridge.redact import redact
 
 __all__ = ["Contrast", "RecordComparer", "TopicProof", "differing_headers", "prove"]
 
+_KEY = "the key"
+
 
 class TopicProof(NamedTuple):
     """The comparison of a topic's last records.
@@ -61,6 +63,10 @@ class Contrast(NamedTuple):
 
     part: str
     text: str
+
+    @property
+    def is_in_key(self) -> bool:
+        return self.part == _KEY
 
 
 class RecordComparer:
@@ -98,7 +104,7 @@ class RecordComparer:
     ) -> Iterator[Contrast]:
         theirs, ours = _reduced(self._rules, record, own)
         if theirs.key != ours.key:
-            yield _contrast("the key", _shown(record.key), _shown(own.key))
+            yield _contrast(_KEY, _shown(record.key), _shown(own.key))
         if theirs.value != ours.value:
             yield _value_difference(parsed(theirs.value), parsed(ours.value))
 

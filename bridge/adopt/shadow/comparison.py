@@ -175,7 +175,11 @@ class ShadowComparison:
         return hash((topic, self._comparer.canonical_value(value)))
 
     def _pair_equal(self, record: LogRecord) -> bool:
-        """Pair a record with a row of its value: the first that agrees, or else the first."""
+        """Pair a record with a row of its value: the first that agrees, or else the first.
+
+        Many keys can have one value, such as a tombstone's. So a row of another key is left to the
+        search, which needs a distinctive value for it.
+        """
         rivals = self._by_content.get(self._content(record.topic, record.value), ())
         if not rivals and record.value is None:
             rivals = self._by_content.get(_PARKED_DELETION, ())
@@ -183,10 +187,11 @@ class ShadowComparison:
         for number in islice(rivals, _RIVALS):
             waiting = self._waiting[number]
             difference = self._comparer.difference(record, waiting.encoded)
-            if first is None or difference is None:
-                first = number, difference
             if difference is None:
+                first = number, None
                 break
+            if first is None and not difference.is_in_key:
+                first = number, difference
         if first is not None:
             self._count(record, *first)
         return first is not None
@@ -202,7 +207,8 @@ class ShadowComparison:
         for pair in RowIndex(table, payload).pairs(records):
             if waiting := self._waiting.get(number := numbers[pair.row_number]):
                 difference = self._comparer.difference(pair.record, waiting.encoded)
-                self._count(left.pop(id(pair.record)), number, difference)
+                if pair.is_distinctive or not (difference and difference.is_in_key):
+                    self._count(left.pop(id(pair.record)), number, difference)
         self.report.without_row += len(left)
         for record in left.values():
             self._without_row[self._content(record.topic, record.value)] = record
