@@ -1,6 +1,7 @@
 """Set Django up in this process, with databases that each test chooses."""
 
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -16,6 +17,7 @@ from bridge.core.model.backoff import Backoff
 from tests.django import settings as project
 from tests.projections.stores.databases import url_of
 from tests.services.mysql import USES_MYSQLCLIENT
+from tests.waiting import wait_until
 
 if not settings.configured:
     settings.configure(**{name: value for name, value in vars(project).items() if name.isupper()})
@@ -27,6 +29,10 @@ DATABASES = [
     pytest.param("mariadb", marks=pytest.mark.servers),
     pytest.param("mysql", marks=[pytest.mark.stores, pytest.mark.slow]),
 ]
+
+
+def _store_threads() -> set[threading.Thread]:
+    return {thread for thread in threading.enumerate() if thread.name == "bridge-django"}
 
 
 def _disconnect() -> None:
@@ -47,7 +53,10 @@ def use(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., None]]:
             monkeypatch.setitem(sys.modules, "MySQLdb", pymysql)  # as install_as_MySQLdb does
         monkeypatch.setattr(connections, "settings", connections.configure_settings(databases))
 
+    earlier = _store_threads()
     yield use
+    # A handler that had hung would go on with the next test's databases.
+    wait_until(lambda: _store_threads() <= earlier, 30, "the end of the store's threads")
     _disconnect()
 
 
