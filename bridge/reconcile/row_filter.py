@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 
 from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
-from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, single_rows
+from bridge.core.relay.batching import Encoded, EncodedRow, single_rows
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
@@ -31,7 +31,7 @@ _SETTLE = (
     SELECT topic, pid, sequence_nr, {Origin.CONFIRMED:d} FROM rows
     WHERE {IS_PRESENT} AND (fingerprint ISNULL OR fingerprint IN ({_INCOMPLETE}))""",
 )
-_UNSETTLED = "SELECT key FROM json_each(?) WHERE value NOT IN settled"
+_UNSETTLED = "SELECT key FROM json_each(?) WHERE value NOT IN settled ORDER BY key"
 _IS_OVERTAKEN = f"""
 topic = ? AND pid = ? AND sequence_nr >= ? AND origin IN ({Origin.TOPIC:d}, {Origin.SKIPPED:d})
 """
@@ -82,30 +82,26 @@ class UnpublishedFilter:
         self._match = match
         self._has_begun = False
 
+    def unsettled(self, rows: Sequence[JournalRow]) -> list[JournalRow]:
+        self._begin()
+        fingerprints = json.dumps(list(map(fingerprint, rows)))
+        return [rows[at] for (at,) in self._index.select(_UNSETTLED, fingerprints)]
+
     def filter_rows(
         self, rows: Sequence[Encoded[OutboundRecord]]
     ) -> list[EncodedRow[OutboundRecord]]:
+        self._begin()
+        singles = single_rows(rows)
+        # A row without records is passed on only to be parked.
+        due = {at: _source(row) for at, row in enumerate(singles) if row.records or row.problem}
+        return [self._only(singles[rank], entries) for rank, entries in self._lacking(due).items()]
+
+    def _begin(self) -> None:
+        """Keep what the command has found, before the pages replace its rows."""
         if not self._has_begun:
             self._has_begun = True
             for statement in _SETTLE:
                 self._index.execute(statement)
-        unsettled = single_rows(part for part in rows if not self._is_settled(part))
-        sources = self._unsettled([_source(row) for row in unsettled])
-        # A row without records is passed on only to be parked.
-        due = {
-            at: row for at, row in sources.items() if unsettled[at].records or unsettled[at].problem
-        }
-        lacking = self._lacking(due)
-        return [self._only(unsettled[rank], entries) for rank, entries in lacking.items()]
-
-    def _is_settled(self, part: Encoded[OutboundRecord]) -> bool:
-        """Return whether a whole block can be dropped, which spares building its records."""
-        return isinstance(part, EncodedBlock) and not self._unsettled(part.rows)
-
-    def _unsettled(self, rows: Sequence[JournalRow]) -> dict[int, JournalRow]:
-        """Return by their index the rows that the command has not found in all their topics."""
-        fingerprints = json.dumps(list(map(fingerprint, rows)))
-        return {at: rows[at] for (at,) in self._index.select(_UNSETTLED, fingerprints)}
 
     def _lacking(self, rows: dict[int, JournalRow]) -> dict[int, list[RowEntry]]:
         """Compare rows with the index, and return by rank the entries that need a record."""

@@ -158,6 +158,9 @@ class Purger(Protocol):
 class RowFilter(Protocol):
     """Filters out already published records while a restored journal is re-anchored."""
 
+    def unsettled(self, rows: Sequence[JournalRow]) -> list[JournalRow]:
+        """Return the rows that a topic may lack. Only these are encoded, and then filtered."""
+
     def filter_rows(
         self, rows: Sequence[Encoded[OutboundRecord]]
     ) -> list[EncodedRow[OutboundRecord]]:

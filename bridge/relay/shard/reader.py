@@ -74,14 +74,19 @@ class ShardOutput:
         self.parking.update_topics(self.catalog.check(stored, found, fresh=fresh))
 
     def encode(
-        self, found: Sequence[JournalRow], now_ms: int
+        self, found: Sequence[JournalRow], now_ms: int, row_filter: RowFilter | None = None
     ) -> tuple[Sequence[Encoded[OutboundRecord]], list[TopicIdentity], int]:
-        """Return the encoded rows, their topics, and the largest batch that all topics accept."""
+        """Return the encoded rows, their topics, and the largest batch that all topics accept.
+
+        The topics include those of the rows that the filter drops, so that the cursor lists them.
+        """
         lists = self.encoder.topic_lists(found)
         topics = self.catalog.usable_together(lists)
         names = {name for names in lists for name in names}
         limits = [f.max_message_bytes for n in names if not isinstance(f := topics[n], str)]
-        rows = self.encoder.encode_page(found, topics, now_ms)
+        due = row_filter.unsettled(found) if row_filter else found
+        encoded = self.encoder.encode_page(due, topics, now_ms)
+        rows = row_filter.filter_rows(encoded) if row_filter else encoded
         smallest = min([self.batch_bytes, self.parking.batch_bytes, *limits])
         heads = [] if self.heads is None else [self.heads]
         return rows, [*self.catalog.identities(names), *heads], smallest
@@ -277,11 +282,8 @@ class ShardReader:
         if self._shard.count > 1:
             owns = self._shard.owns
             found = [row for row in found if owns(row[0])]
-        rows, topics, batch_bytes = self._output.encode(found, read_at_ms)
-        kept = len(found)
-        if self._row_filter is not None:
-            rows = self._row_filter.filter_rows(rows)
-            kept = len(rows)
+        rows, topics, batch_bytes = self._output.encode(found, read_at_ms, self._row_filter)
+        kept = len(rows) if self._row_filter else len(found)  # a filter returns no blocks
         if isinstance(page, LivePage) and page.originals is not None:
             rows = with_originals(rows, effect.parked, page.originals)
         return PageRead(

@@ -85,7 +85,7 @@ def _filter(published, ledger=None, *, by_number=False):
 def _sent(row_filter: UnpublishedFilter, rows: Iterable[JournalRow]) -> list[tuple[str, str, bool]]:
     """Return the topic, event and late marker of each record that passes the filter."""
     found = []
-    for encoded in row_filter.filter_rows(_encode(rows)):
+    for encoded in row_filter.filter_rows(_encode(row_filter.unsettled(list(rows)))):
         for record in encoded.records:
             headers = dict(record.headers)
             found.append((record.topic, headers["ce_id"], "bridge_late" in headers))
