@@ -74,6 +74,24 @@ def test_deleted_rows_and_empty_selections_are_named(outbox, log):
     ]
 
 
+def test_a_deleting_pollers_past_is_named_and_only_expired_records_fail(outbox):
+    Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
+    outbox.add("a")
+    outbox.poll(outbox.producer(partitioner="murmur2"))
+    outbox.sql("DELETE FROM outbox")
+    outbox.configure_for(log=True, columns={"sent": False}, delete_after_ms=3_600_000)
+    outbox.bridge.call("init")
+    outbox.add("a")
+    outbox.bridge.call("relay", "--until-caught-up")
+
+    ended = _replay(outbox, "--json")
+    shown = [ended.json[key] for key in ("sent", "may_lack_more", "complete")]
+    assert (ended.code, shown) == (0, [1, True, False])
+
+    delete_records(outbox.servers, outbox.topic, outbox.records()[0].partition, -1)
+    assert "replay-incomplete" in _replay(outbox, to="later").err
+
+
 def test_rows_in_an_unknown_order_need_a_decision(tmp_path, database_url, kafka, app):
     stage = OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
     stage.create_outbox()
