@@ -94,8 +94,13 @@ class Replay:
                 self.counts.sent += len(rows)
 
     def require_nothing_missing(self) -> None:
-        """After `run`, raise `OperatorError` if the topic lacks events that were asked for."""
-        self.counts.require_nothing_missing(self._topic, may_have_expired=self._may_have_expired)
+        """After `run`, raise `OperatorError` if the topic lacks events that were asked for.
+
+        A deleting poller's rows were never the journal's, and would fail every replay for good.
+        """
+        has_marks = self._context.journal.effective_layout.sent is not None
+        counts_doubt = self._may_have_expired or has_marks
+        self.counts.require_nothing_missing(self._topic, counts_doubt=counts_doubt)
 
     def _select(
         self, spool: RowSpool, target: TopicFacts | None, progress: ProgressCallback
