@@ -8,6 +8,7 @@ guarantee holds on it. This module works around its other quirks:
 - Control batches have a checksum of zero, so consumers must not check CRCs.
 - A fetch returns one batch per partition, however small, so transactions must be few and large.
 - A partition keeps only its last 5 MB.
+- Destroying it races with its own thread, and can hang or crash. So only the process ends it.
 """
 
 import logging
@@ -16,7 +17,7 @@ import zlib
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Future
 from functools import partial
-from typing import Any, NoReturn, Self
+from typing import Any, NoReturn
 
 from confluent_kafka import KafkaError, KafkaException, Node, Producer, TopicPartitionInfo, Uuid
 from confluent_kafka.admin import AdminClient, ResourceType, TopicDescription
@@ -43,9 +44,12 @@ PARTITIONS = 4
 
 _PACE_S = 0.15
 
+_hosts: list[Producer] = []
+"""The clients in which clusters run. With live clients, the command exits without finalizers."""
+
 
 class MockCluster:
-    """A single-broker cluster, as a context manager. Close its clients first."""
+    """A single-broker cluster, which runs until the process exits."""
 
     def __init__(self) -> None:
         properties = {
@@ -53,26 +57,17 @@ class MockCluster:
             "bootstrap.servers": "replaced-by-the-test-cluster",
             "logger": logging.getLogger("bridge.kafka"),
         }
-        self._host: Producer | None = create_client(Producer, properties)
+        host = create_client(Producer, properties)
+        _hosts.append(host)
         with kafka_errors("starting the built-in test cluster"):
-            found = self._host.list_topics(timeout=CALL_TIMEOUT_S).brokers.values()
+            found = host.list_topics(timeout=CALL_TIMEOUT_S).brokers.values()
         self.bootstrap_servers = ",".join(f"{broker.host}:{broker.port}" for broker in found)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     def brokers(self, config: Config) -> Brokers:
         """Return clients that work with this cluster."""
         settings = _MockSettings(self.bootstrap_servers, config.kafka.properties)
         topics = _MockTopics(settings, TopicDefaults(PARTITIONS, 1))
         return Brokers(settings, topics, check_crcs=False, publisher=_PacedPublisher)
-
-    def close(self) -> None:
-        """Stop the cluster and drop its data."""
-        self._host = None
 
 
 class _MockAdmin(AdminClient):

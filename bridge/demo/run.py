@@ -67,7 +67,7 @@ def run_demo(options: DemoOptions, show: Callable[[DemoProgress], None]) -> Demo
         own = f"sqlite:///{folder / 'journal.db'}"
         database = open_database(options.journal or own, options.run)
         if options.kafka is None:
-            cluster = stack.enter_context(MockCluster())
+            cluster = MockCluster()
             config = _config(options.run, database, cluster.bootstrap_servers)
             brokers = cluster.brokers(config)
         else:

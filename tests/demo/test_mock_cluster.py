@@ -1,7 +1,5 @@
 """librdkafka's test cluster behind the same objects as real brokers."""
 
-from collections.abc import Iterator
-
 import pytest
 from confluent_kafka import KafkaException
 
@@ -26,10 +24,9 @@ CONFIG = Config.model_validate(
 
 
 @pytest.fixture
-def brokers() -> Iterator[Brokers]:
+def brokers() -> Brokers:
     """A cluster of the test's own."""
-    with MockCluster() as cluster:
-        yield cluster.brokers(CONFIG)
+    return MockCluster().brokers(CONFIG)
 
 
 def test_ensure_creates_topics(brokers: Brokers) -> None:
