@@ -98,4 +98,4 @@ def replay(
         lines += [f"  {remark}" for remark in counts.remarks(has_finished=has_finished)]
         click.echo(json.dumps(shown, indent=2) if as_json else "\n".join(lines))
     if not dry_run:
-        command.require_nothing_missing()
+        counts.require_nothing_missing(to)

@@ -110,8 +110,7 @@ class History:
         first_deleted: an event that was published and has no row, although no restore has lost it.
         surplus_of_poller: by how many the distinct records of other producers outnumber the rows
             that were left to a poller.
-        may_have_expired: Kafka may have deleted some records of a relay.
-        may_lack_records: for that reason or because of a poller, some events may have none.
+        may_lack_records: some events may have no record of a relay in the topics.
     """
 
     def __init__(
@@ -156,8 +155,7 @@ class History:
         self._ends = {tp: end if cut is None else cut.get(tp, 0) for tp, (_, end) in spans.items()}
         has_expired = any(begin > 0 for begin, _ in spans.values())
         is_compacted = any(context.names.is_compacted(topic) for topic, _ in spans)
-        self.may_have_expired = has_expired or is_compacted
-        self.may_lack_records = self.may_have_expired or context.journal.replaces_poller
+        self.may_lack_records = has_expired or is_compacted or context.journal.replaces_poller
 
     def read(self, progress: ProgressCallback) -> None:
         """Fill the spool and finish it; blocks.

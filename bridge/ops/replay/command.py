@@ -61,7 +61,6 @@ class Replay:
         self._wanted = wanted
         self._includes_marked = includes_marked
         self._if_unknown = if_unknown
-        self._may_have_expired = False
         self.counts = ReplayCounts()
 
     def run(self, progress: ProgressCallback, *, dry_run: bool = False) -> None:
@@ -93,15 +92,6 @@ class Replay:
                 self._check(publisher.publish(TransactionRecords(encoded, ("", None), begun)))
                 self.counts.sent += len(rows)
 
-    def require_nothing_missing(self) -> None:
-        """After `run`, raise `OperatorError` if the topic lacks events that were asked for.
-
-        A deleting poller's rows were never the journal's, and would fail every replay for good.
-        """
-        has_marks = self._context.journal.effective_layout.sent is not None
-        counts_doubt = self._may_have_expired or has_marks
-        self.counts.require_nothing_missing(self._topic, counts_doubt=counts_doubt)
-
     def _select(
         self, spool: RowSpool, target: TopicFacts | None, progress: ProgressCallback
     ) -> History:
@@ -119,7 +109,6 @@ class Replay:
                 if_unknown=self._if_unknown,
                 target=self._topic,
             )
-            self._may_have_expired = history.may_have_expired
             history.read(progress)
             history.restore_order()
             counts.unmatched_keys = history.selection.unmatched_keys()

@@ -51,15 +51,11 @@ class ReplayCounts(HistoryCounts):
         """The events that match the options, and that the topic does not get."""
         return sum(getattr(self, reason) for reason in _LEFT_OUT)
 
-    def require_nothing_missing(self, topic: str, *, counts_doubt: bool) -> None:
-        """Raise `OperatorError` if the topic lacks, or may lack, events that were asked for.
-
-        Args:
-            counts_doubt: `may_lack_more` is a failure too.
-        """
+    def require_nothing_missing(self, topic: str) -> None:
+        """Raise `OperatorError` if the topic lacks, or may lack, events that were asked for."""
         missing = [reason for reason in _UNINTENDED if getattr(self, reason)]
         reasons = [f"{getattr(self, reason)} {_LEFT_OUT[reason]}" for reason in missing]
-        if self.may_lack_more and counts_doubt:
+        if self.may_lack_more:
             reasons.append(f"any {_UNCOUNTED}")
         if reasons:
             has = "has not got" if missing else "may not have"

@@ -74,7 +74,7 @@ def test_deleted_rows_and_empty_selections_are_named(outbox, log):
     ]
 
 
-def test_a_deleting_pollers_past_is_named_and_only_expired_records_fail(outbox):
+def test_a_replay_fails_without_the_rows_that_a_poller_has_sent_and_deleted(outbox):
     Administrator(outbox.servers).create_topic(outbox.topic, {"retention.ms": "-1"}, 4)
     outbox.add("a")
     outbox.poll(outbox.producer(partitioner="murmur2"))
@@ -85,11 +85,10 @@ def test_a_deleting_pollers_past_is_named_and_only_expired_records_fail(outbox):
     outbox.bridge.call("relay", "--until-caught-up")
 
     ended = _replay(outbox, "--json")
-    shown = [ended.json[key] for key in ("sent", "may_lack_more", "complete")]
-    assert (ended.code, shown) == (0, [1, True, False])
 
-    delete_records(outbox.servers, outbox.topic, outbox.records()[0].partition, -1)
-    assert "replay-incomplete" in _replay(outbox, to="later").err
+    shown = [ended.json[key] for key in ("sent", "may_lack_more", "complete")]
+    assert (ended.code, shown) == (6, [1, True, False])
+    assert "replay-incomplete" in ended.err
 
 
 def test_rows_in_an_unknown_order_need_a_decision(tmp_path, database_url, kafka, app):
