@@ -26,7 +26,6 @@ from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.sharding import Shard
 from bridge.core.watermark.planner import WatermarkSettings
 from bridge.core.watermark.requests import EntitiesListed, EventRange, EventsRead
-from bridge.envelope.published_heads import encode_head
 from bridge.journals.cassandra.factory import table_of
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.ports.backend import Target
@@ -35,6 +34,7 @@ from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG
 from bridge.kafka.admin.topics import heads_topic_name
 from bridge.kafka.factory import kafka_topics, published_heads
 from bridge.logs import configure_logging
+from bridge.records.published_heads import encode_head
 from tests.hostile.stores import STORES
 from tests.services import resolve_kafka
 from tests.services.cassandra import driver

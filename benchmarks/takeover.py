@@ -20,8 +20,8 @@ from confluent_kafka import Consumer, TopicPartition
 
 from benchmarks.setting import JOURNAL, TAG, Setting, open_setting
 from bridge.config import Config, load_config
-from bridge.envelope.transactions import transaction_of
 from bridge.kafka.factory import kafka_topics, topic_names
+from bridge.records.transactions import transaction_of
 from tests.hostile.relays import Bridge, Relay
 from tests.waiting import wait_until
 

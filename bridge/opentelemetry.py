@@ -14,7 +14,7 @@ from opentelemetry.instrumentation.utils import suppress_instrumentation
 from bridge import __version__, span_hooks
 
 if TYPE_CHECKING:  # `opentelemetry-instrument` imports this module into every process
-    from bridge.envelope.inbound import Event
+    from bridge.records.inbound import Event
     from bridge.writer.encoding import EventFields
 
 __all__ = ["BridgeInstrumentor"]

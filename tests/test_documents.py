@@ -9,8 +9,8 @@ import pytest
 from bridge.adopt.debezium_import.connector import read_connector
 from bridge.config import load_config
 from bridge.documents import BYTES_MAX, DEPTH_MAX, VALUES_MAX, LimitError, parse_json
-from bridge.envelope.formats.avro.folder import load_schemas
 from bridge.errors import ConfigError
+from bridge.records.formats.avro.folder import load_schemas
 from tests.config.build import SOUND, load_text
 
 BYTES, LEVELS, VALUES = "limit of 1,048,576 bytes", "limit of 100 levels", "limit of 20,000 keys"

@@ -81,7 +81,7 @@ def test_the_changelog_knows_the_version() -> None:
             "bridge.core.model.rows",
             "from bridge.kafka.produce.publisher import send",
         ),
-        (tidy.layer_violations, "bridge.core.model.rows", "import bridge.envelope"),
+        (tidy.layer_violations, "bridge.core.model.rows", "import bridge.records"),
         (
             tidy.layer_violations,
             "bridge.kafka.admin.topics",

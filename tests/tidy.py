@@ -26,7 +26,7 @@ __all__ = [
 LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"clock", "documents", "errors", "redact", "retry", "span_hooks"}),
     frozenset({"core"}),
-    frozenset({"drivers", "envelope", "layouts", "logs"}),
+    frozenset({"drivers", "layouts", "logs", "records"}),
     frozenset({"config", "writer"}),
     frozenset({"journals", "kafka"}),
     frozenset({"migrations"}),

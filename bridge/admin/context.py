@@ -5,10 +5,6 @@ from contextlib import suppress
 from functools import cached_property
 
 from bridge.config import Config, Journal
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import RowEncoder
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Finding, Outdated, refuse
 from bridge.journals.ports.heads import HeadsView
@@ -30,6 +26,10 @@ from bridge.kafka.factory import (
 from bridge.kafka.record_formats import formatter_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.kafka.state.cursors import CommittedCursor, KafkaCursorStore
+from bridge.records.cut_over import CutOver
+from bridge.records.encoder import RowEncoder
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_names import TopicNames
 from bridge.relay.factory import require_no_running_relays
 
 __all__ = ["JournalContext"]

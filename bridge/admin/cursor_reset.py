@@ -11,14 +11,14 @@ from bridge.admin.start_point import find_start_point
 from bridge.config import Config
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.relay.reanchoring import begin_reanchoring, finish_reanchoring
-from bridge.envelope.parked_codec import note_key
-from bridge.envelope.records import SEND_TIME, OutboundRecord
-from bridge.envelope.routing import require_same_routing
 from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import routing_of
 from bridge.logs import get_logger
+from bridge.records.encoder import SEND_TIME, OutboundRecord
+from bridge.records.parked_codec import note_key
+from bridge.records.routing import require_same_routing
 from bridge.relay.factory import process_name
 from bridge.relay.shard.internal_topics import ensure_internal_topics
 from bridge.relay.shard.ports import RowFilter

@@ -9,11 +9,11 @@ from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.state.cursors import latest_cursors
+from bridge.records.encoder import OutboundRecord
 from bridge.relay.factory import process_name
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.transactions.recovery import TransactionRecovery

@@ -7,11 +7,11 @@ from datetime import UTC, datetime
 from bridge.admin.context import JournalContext
 from bridge.config import Journal
 from bridge.core.model.losses import LossCause, Losses
-from bridge.envelope.lost_events import LostEvents, is_acknowledged, noted_losses
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.losses import RecordsLosses
+from bridge.records.lost_events import LostEvents, is_acknowledged, noted_losses
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = [
     "describe_loss",

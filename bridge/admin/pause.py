@@ -13,12 +13,12 @@ from bridge.admin.context import JournalContext
 from bridge.admin.identity import operator_name
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
-from bridge.envelope.pause_codec import OPERATOR, Pause
 from bridge.errors import BridgeError, FencedError, PausedError
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import pause_store
 from bridge.kafka.state.pauses import KafkaPauses
 from bridge.logs import get_logger
+from bridge.records.pause_codec import OPERATOR, Pause
 from bridge.relay.factory import process_name
 from bridge.relay.shard.internal_topics import ensure_internal_topics
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of

@@ -13,9 +13,9 @@ from bridge.core.model.positions import Position
 from bridge.core.relay.effects import Attached
 from bridge.core.relay.reanchoring import begin_reanchoring, reanchor_origin, skips_events
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, SetupError
 from bridge.kafka.admin.topic_identity import require_same_topic
+from bridge.records.encoder import TopicFacts
 
 __all__ = ["StartPoint", "find_start_point", "last_rejected_number"]
 

@@ -13,19 +13,19 @@ from bridge.admin.text import printable
 from bridge.config import Config
 from bridge.config.debezium import Debezium
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.cut_over import ID_HEADER
-from bridge.envelope.formats.debezium_avro import AVRO_CONVERTERS
-from bridge.envelope.formats.debezium_columns import (
+from bridge.errors import BridgeError
+from bridge.reconcile.content import ComparedRecord, Part
+from bridge.reconcile.journal_rows import id_column
+from bridge.records.cut_over import ID_HEADER
+from bridge.records.formats.debezium_avro import AVRO_CONVERTERS
+from bridge.records.formats.debezium_columns import (
     COLUMN_TYPES,
     KEY_TYPES,
     NOT_NULL,
     PAYLOAD_TYPES,
 )
-from bridge.envelope.formats.debezium_converters import Converter
-from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
-from bridge.errors import BridgeError
-from bridge.reconcile.content import ComparedRecord, Part
-from bridge.reconcile.journal_rows import id_column
+from bridge.records.formats.debezium_converters import Converter
+from bridge.records.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 
 __all__ = ["Remedy", "Sample", "find_remedy"]
 

@@ -34,7 +34,7 @@ def pause(state: CliState, journal: str | None, reason: str, alert_after: int) -
     restart.
     """
     from bridge.admin.pause import pause_relays
-    from bridge.envelope.pause_codec import MAX_REASON
+    from bridge.records.pause_codec import MAX_REASON
 
     if len(reason) > MAX_REASON or not reason.isprintable():
         raise click.UsageError(f"--reason must be one line of at most {MAX_REASON} characters")
@@ -63,8 +63,8 @@ def resume(state: CliState, journal: str | None) -> None:
 def paused_for_command(state: CliState, journal: str) -> Iterator[None]:
     """Pause the relays in the name of the running command, and say if they stay paused."""
     from bridge.admin.pause import relays_paused
-    from bridge.envelope.pause_codec import OPERATOR
     from bridge.kafka.factory import pause_store
+    from bridge.records.pause_codec import OPERATOR
 
     with relays_paused(state.config, journal, click.get_current_context().command_path):
         stays = any(pause.name == OPERATOR for pause in pause_store(state.config, journal).read())

@@ -7,18 +7,18 @@ from pydantic import AfterValidator, Field, model_validator
 
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.values import Identifier, OneOrMany, problem
-from bridge.envelope.formats.debezium import PAYLOAD_FIELD, PlacedColumn
-from bridge.envelope.formats.debezium_avro import AVRO_CONVERTERS
-from bridge.envelope.formats.debezium_columns import (
+from bridge.layouts import Layout, reference
+from bridge.records.formats.debezium import PAYLOAD_FIELD, PlacedColumn
+from bridge.records.formats.debezium_avro import AVRO_CONVERTERS
+from bridge.records.formats.debezium_columns import (
     COLUMN_TYPES,
     KEY_TYPES,
     NOT_NULL,
     PAYLOAD_TYPES,
     ColumnType,
 )
-from bridge.envelope.formats.debezium_converters import Converter
-from bridge.envelope.headers import is_reserved
-from bridge.layouts import Layout, reference
+from bridge.records.formats.debezium_converters import Converter
+from bridge.records.headers import is_reserved
 
 __all__ = ["Debezium"]
 

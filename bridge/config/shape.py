@@ -9,14 +9,14 @@ from pydantic import BeforeValidator, Field, model_validator
 
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.values import ValueReference, problem
-from bridge.envelope.formats.exact_json import is_json
-from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME, Location, Scalar, ShapePart
-from bridge.envelope.formats.shaped import MERGED, MemberPath, Shape
-from bridge.envelope.formats.time_forms import Digits, TimeForm, TimeStyle
-from bridge.envelope.headers import is_reserved
 from bridge.layouts import Layout, reference
 from bridge.layouts.references import PLACED_PREFIX, Reference, placed_name
 from bridge.layouts.zones import time_zone
+from bridge.records.formats.exact_json import is_json
+from bridge.records.formats.shape_parts import EVENT_ID, EVENT_TIME, Location, Scalar, ShapePart
+from bridge.records.formats.shaped import MERGED, MemberPath, Shape
+from bridge.records.formats.time_forms import Digits, TimeForm, TimeStyle
+from bridge.records.headers import is_reserved
 
 __all__ = [
     "PartKeys",

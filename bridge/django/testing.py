@@ -18,12 +18,12 @@ from bridge.django.atomic import call_atomically
 from bridge.django.databases import connection_of
 from bridge.django.routing import journal_alias
 from bridge.django.store import DjangoStore
-from bridge.envelope.json_null import is_json_null
 from bridge.errors import ConfigError
 from bridge.projections import Event, Projection
 from bridge.projections.handlers.calling import finish
 from bridge.projections.handlers.threads import thread_override
 from bridge.projections.waiting import WAIT_IN_ATOMIC
+from bridge.records.json_null import is_json_null
 from bridge.testing.tester import TOPIC
 
 __all__ = ["apply_events", "run_inline"]

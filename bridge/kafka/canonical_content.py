@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from bridge.config import Config
 from bridge.config.shape import shape_of
-from bridge.envelope.formats.exact_json import JsonNumber, parse_verbatim
-from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME, ShapePart
+from bridge.records.formats.exact_json import JsonNumber, parse_verbatim
+from bridge.records.formats.shape_parts import EVENT_ID, EVENT_TIME, ShapePart
 
 __all__ = ["CanonicalContent", "canonical_json", "is_trace_header"]
 

@@ -7,10 +7,6 @@ from functools import partial
 from bridge.config import Config
 from bridge.core.model.cursor import Routing
 from bridge.core.model.partitioners import KEY_HASHES
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import TopicFacts
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import (
@@ -26,6 +22,10 @@ from bridge.kafka.state.heads import KafkaHeads
 from bridge.kafka.state.parked import KafkaParkedStore
 from bridge.kafka.state.pauses import KafkaPauses
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+from bridge.records.cut_over import CutOver
+from bridge.records.encoder import TopicFacts
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_names import TopicNames
 
 __all__ = [
     "cursor_store",

@@ -6,24 +6,24 @@ from functools import partial
 from bridge.config import Config
 from bridge.config.shape import shape_of
 from bridge.core.model.partitioners import KEY_HASHES
-from bridge.envelope.formats.actor_ts import unwrap
-from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
-from bridge.envelope.formats.avro.folder import load_schemas
-from bridge.envelope.formats.avro.schema import AvroSchema
-from bridge.envelope.formats.avro.times import TimeRules
-from bridge.envelope.formats.avro.typed import TypedAvroFormat
-from bridge.envelope.formats.base import RawFormat, RecordFormat, RowTransform
-from bridge.envelope.formats.cloudevents import CloudEventsFormat
-from bridge.envelope.formats.debezium import DebeziumFormat
-from bridge.envelope.formats.debezium_columns import ColumnType
-from bridge.envelope.formats.debezium_expansion import JsonExpander
-from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.formats.formatter import Formatter
-from bridge.envelope.formats.shaped import ShapedFormat
-from bridge.envelope.formats.transforms import type_from_payload, with_trace_headers
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.layouts import reference
+from bridge.records.formats.actor_ts import unwrap
+from bridge.records.formats.avro.envelope import AvroEnvelopeFormat
+from bridge.records.formats.avro.folder import load_schemas
+from bridge.records.formats.avro.schema import AvroSchema
+from bridge.records.formats.avro.times import TimeRules
+from bridge.records.formats.avro.typed import TypedAvroFormat
+from bridge.records.formats.base import RawFormat, RecordFormat, RowTransform
+from bridge.records.formats.cloudevents import CloudEventsFormat
+from bridge.records.formats.debezium import DebeziumFormat
+from bridge.records.formats.debezium_columns import ColumnType
+from bridge.records.formats.debezium_expansion import JsonExpander
+from bridge.records.formats.decoder import PayloadDecoder
+from bridge.records.formats.formatter import Formatter
+from bridge.records.formats.shaped import ShapedFormat
+from bridge.records.formats.transforms import type_from_payload, with_trace_headers
 
 __all__ = ["debezium_format", "formatter_of", "payload_decoder", "schema_ids_of"]
 

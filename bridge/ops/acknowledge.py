@@ -7,11 +7,11 @@ from bridge.admin.fenced_commit import commit_fenced
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.lost_events import acknowledgement_notes
-from bridge.envelope.parked_codec import note_key
-from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import parked_topic_name
+from bridge.records.encoder import SEND_TIME, OutboundRecord
+from bridge.records.lost_events import acknowledgement_notes
+from bridge.records.parked_codec import note_key
 from bridge.relay.factory import process_name
 
 __all__ = ["acknowledge_losses"]

@@ -7,11 +7,11 @@ from typing import Any
 from bridge.admin.context import JournalContext
 from bridge.admin.text import printable
 from bridge.config import Config
-from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.headers import FORMAT_HEADER
 from bridge.errors import ConfigError, SetupError
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import tail
+from bridge.records.formats.decoder import PayloadDecoder
+from bridge.records.headers import FORMAT_HEADER
 
 __all__ = ["payload_of", "record_json", "record_text", "tail_tag"]
 

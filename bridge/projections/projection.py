@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack, overload
 from uuid import UUID
 
 from bridge.config import Config
-from bridge.envelope.inbound import Event
 from bridge.kafka.client.brokers import Brokers
 from bridge.projections.restarting import RestartingWorker
 from bridge.projections.running import Running, run_in_background
@@ -16,6 +15,7 @@ from bridge.projections.spec import ProjectionSpec, Start
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.waiting import wait_for_event, wait_for_event_sync
 from bridge.projections.worker.assemble import assemble_worker
+from bridge.records.inbound import Event
 
 __all__ = ["Projection"]
 

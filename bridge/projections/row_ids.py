@@ -11,8 +11,8 @@ from hashlib import blake2b
 from typing import Final
 
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionOwnership
-from bridge.envelope.inbound import Event
-from bridge.envelope.subscription import JournalTraits
+from bridge.records.inbound import Event
+from bridge.records.subscription import JournalTraits
 
 __all__ = [
     "OUTBOX_MARKS",

@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final, Literal, cast
 
-from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.projections.handlers.dispatch import Dispatcher
 from bridge.projections.handlers.hosting import PLAIN_ONLY, HandlerHost
@@ -15,6 +14,7 @@ from bridge.projections.handlers.signatures import is_async, is_generator, signa
 from bridge.projections.handlers.time_limit import NOT_GIVEN
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.stores.memory import MemoryStore
+from bridge.records.inbound import Event
 
 __all__ = ["NAME", "ProjectionSpec", "Start"]
 

@@ -12,12 +12,12 @@ from confluent_kafka import Message
 from bridge.admin.context import JournalContext
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.formats.transforms import TRACE_HEADERS
-from bridge.envelope.headers import Header
-from bridge.envelope.records import TopicFacts
 from bridge.kafka.canonical_content import CanonicalContent, is_trace_header
 from bridge.kafka.consume.ranges import headers_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
+from bridge.records.encoder import TopicFacts
+from bridge.records.formats.transforms import TRACE_HEADERS
+from bridge.records.headers import Header
 
 __all__ = [
     "MOVES",

@@ -5,11 +5,11 @@ from datetime import tzinfo
 
 from bridge.core.compare.identity import IdKind, RecordFacts, RowFacts
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.cut_over import event_id_digest
-from bridge.envelope.digest import row_digests
 from bridge.journals.shared.trigger.repeated_rows import UUID
 from bridge.layouts.zones import offset_ms
 from bridge.reconcile.topics import TopicRecord
+from bridge.records.cut_over import event_id_digest
+from bridge.records.digest import row_digests
 
 __all__ = ["event_id_facts", "event_id_fields", "numbered_facts", "record_facts", "with_content"]
 

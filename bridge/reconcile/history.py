@@ -30,8 +30,6 @@ from bridge.core.model.rows import (
     persistence_id_text,
 )
 from bridge.core.model.sharding import Shard
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -44,6 +42,8 @@ from bridge.reconcile.table_rows import TableRows
 from bridge.reconcile.topics import journal_topics, read_records
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import WholeJournal, shown_key
+from bridge.records.cut_over import CutOver
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["History", "HistoryCounts"]
 

@@ -9,10 +9,10 @@ from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import BackfillPosition, Position
 from bridge.core.model.rows import JournalRow, Page
-from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.journals.ports.journal import JournalReader
 from bridge.layouts import reference
 from bridge.logs import get_logger
+from bridge.records.cut_over import ID_HEADER, event_id_digest
 
 __all__ = ["all_pages", "event_id_of", "id_column", "id_header", "rows_from", "slowest_of"]
 

@@ -13,12 +13,12 @@ from itertools import groupby, islice
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback, no_progress
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import CutOver
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile import journal_rows
 from bridge.reconcile.index import Index, Origin
 from bridge.reconcile.loading import IndexLoader
 from bridge.reconcile.topics import TopicRecord, read_records
+from bridge.records.cut_over import CutOver
 
 __all__ = ["read_journal_records"]
 

@@ -7,9 +7,6 @@ from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback, no_progress
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
-from bridge.envelope.cut_over import ID_HEADER, CutOver, event_id_digest
-from bridge.envelope.digest import row_digests, stored_digests
-from bridge.envelope.user_headers import header_name, with_user_headers
 from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.layouts import reference
@@ -18,6 +15,9 @@ from bridge.reconcile.event_facts import event_id_fields
 from bridge.reconcile.index import NO_TOPIC, Index, Origin
 from bridge.reconcile.journal_rows import rows_from, slowest_of
 from bridge.reconcile.topics import TopicRecord, read_records
+from bridge.records.cut_over import ID_HEADER, CutOver, event_id_digest
+from bridge.records.digest import row_digests, stored_digests
+from bridge.records.user_headers import header_name, with_user_headers
 
 __all__ = [
     "CONTENT_COLUMNS",

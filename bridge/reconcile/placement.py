@@ -8,10 +8,10 @@ from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.partitioners import KEY_HASHES, partition_by
-from bridge.envelope.formats.base import UnencodableError
-from bridge.envelope.formats.debezium import DebeziumFormat
-from bridge.envelope.records import TopicFacts
 from bridge.kafka.record_formats import debezium_format, schema_ids_of
+from bridge.records.encoder import TopicFacts
+from bridge.records.formats.base import UnencodableError
+from bridge.records.formats.debezium import DebeziumFormat
 
 __all__ = ["Placement", "grown_topics"]
 

@@ -16,7 +16,6 @@ from functools import cached_property
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from bridge.clock import wall_clock_ms
-from bridge.envelope.cut_over import CutOver
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S
 from bridge.kafka.client.errors import kafka_errors
 from bridge.kafka.client.lifecycle import create_client
@@ -25,6 +24,7 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.topics import read_records
+from bridge.records.cut_over import CutOver
 
 __all__ = ["CLOCK_SKEW_MS", "Retention"]
 

@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterable, Sequence
 
 from bridge.core.model.rows import JournalRow, UnreadableRow, persistence_id_bytes
 from bridge.core.relay.batching import Encoded, EncodedRow, single_rows
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord, mark_late
-from bridge.envelope.topic_names import TopicNames
 from bridge.reconcile.index import IS_PRESENT, NO_TOPIC, Index, Origin, RowEntry
 from bridge.reconcile.matchers.number import match_by_number
+from bridge.records.encoder import OutboundRecord, mark_late
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_names import TopicNames
 
 __all__ = ["UnpublishedFilter", "fingerprint", "was_discarded"]
 

@@ -2,8 +2,8 @@
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.envelope.digest import stored_digests
-from bridge.envelope.json_null import JSON_NULL, is_json_null
+from bridge.records.digest import stored_digests
+from bridge.records.json_null import JSON_NULL, is_json_null
 
 __all__ = ["Tombstones"]
 

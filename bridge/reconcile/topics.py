@@ -10,10 +10,6 @@ from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback, no_progress
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
-from bridge.envelope.headers import FORMAT_HEADER
-from bridge.envelope.records import TopicFacts
-from bridge.envelope.user_headers import own_headers
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify.digests import RecordContent, record_content
 from bridge.kafka.admin.topic_identity import possible_tag_topics
@@ -21,6 +17,10 @@ from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
+from bridge.records.cut_over import ID_HEADER, event_id_digest, is_connector_record
+from bridge.records.encoder import TopicFacts
+from bridge.records.headers import FORMAT_HEADER
+from bridge.records.user_headers import own_headers
 
 __all__ = [
     "TopicRecord",

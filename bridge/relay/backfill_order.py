@@ -14,12 +14,12 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.order import CLOSE_MS, OrderFacts, is_later
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.risks import Risk
 from bridge.journals.registry import open_health, open_journal
 from bridge.kafka.factory import topic_names
+from bridge.records.topic_names import TopicNames
 
 __all__ = [
     "backfill_order_problem",

@@ -12,16 +12,16 @@ from typing import Final, NamedTuple
 
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
-from bridge.envelope.cut_over import ID_HEADER, event_id_digest
-from bridge.envelope.digest import stored_digests
-from bridge.envelope.headers import time_text
-from bridge.envelope.user_headers import header_name, own_headers, with_user_headers
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.factory import topic_names
 from bridge.layouts import reference
 from bridge.logs import get_logger
+from bridge.records.cut_over import ID_HEADER, event_id_digest
+from bridge.records.digest import stored_digests
+from bridge.records.headers import time_text
+from bridge.records.user_headers import header_name, own_headers, with_user_headers
 
 __all__ = ["OtherRelays"]
 

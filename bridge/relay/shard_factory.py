@@ -11,9 +11,6 @@ from bridge.core.model.positions import Position
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.machine import RelayMachine, RelaySettings
-from bridge.envelope.dead_letters import ParkingRecords
-from bridge.envelope.published_heads import HeadRecords
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_health, open_journal, open_outbox_table
 from bridge.kafka.admin.topic_requirements import RiskLog
@@ -40,6 +37,9 @@ from bridge.kafka.schema_registry.schema_ids import MAX_WAITING_EVENTS
 from bridge.kafka.state.cursors import KafkaSiblings
 from bridge.kafka.state.event_copies import KafkaEventCopies
 from bridge.kafka.state.heads import KafkaHeads
+from bridge.records.dead_letters import ParkingRecords
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.published_heads import HeadRecords
 from bridge.relay.clean_up_proof import FilterRecorder, can_be_cleaned
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.position_text import backfills_by_id

@@ -8,7 +8,6 @@ from typing import Final
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.partitioners import KEY_HASHES
-from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox_table import Marks, OutboxTable
 from bridge.journals.registry import open_outbox_table
@@ -20,6 +19,7 @@ from bridge.kafka.consume.tail import last_records
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.layouts import SentMark
 from bridge.logs import get_logger
+from bridge.records.encoder import TopicFacts
 from bridge.relay.former_app import OtherRelays
 from bridge.relay.unmarked_poller import UnmarkedPoller, first_events
 

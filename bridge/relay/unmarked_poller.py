@@ -12,7 +12,6 @@ from typing import Final
 
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.records import RowEncoder, unlimited_topic
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.registry import open_installer, open_journal
@@ -21,6 +20,7 @@ from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import formatter_of
 from bridge.logs import get_logger
+from bridge.records.encoder import RowEncoder, unlimited_topic
 
 __all__ = ["UnmarkedPoller", "first_events"]
 

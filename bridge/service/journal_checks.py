@@ -12,14 +12,14 @@ from bridge.admin.losses import losses_in_database, open_losses
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
-from bridge.envelope.lost_events import LostEvents
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog, StandbySlot
 from bridge.journals.registry import open_health
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import KafkaParkedStore
+from bridge.records.lost_events import LostEvents
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.process.takeover_check import installation_problem
 
 __all__ = ["BypassedRows", "JournalProbe", "LagMeter", "LossReader", "MeasuredLag", "StandbyProbe"]

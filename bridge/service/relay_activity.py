@@ -15,9 +15,9 @@ from bridge.core.model.positions import GapsPosition, Position, WatermarkPositio
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.headers import LATE_HEADER
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError
+from bridge.records.encoder import OutboundRecord
+from bridge.records.headers import LATE_HEADER
 from bridge.relay.shard.observer import CommitReport, ShardObserver
 from bridge.service.metrics import LATENCY_BUCKETS, TRANSACTION_BUCKETS
 

@@ -16,8 +16,6 @@ from sqlalchemy.ext.asyncio import AsyncEngine
 from bridge import writer
 from bridge.clock import wall_clock_ms
 from bridge.core.projection.offsets import PartitionKey
-from bridge.envelope.inbound import Event
-from bridge.envelope.json_null import is_json_null
 from bridge.errors import ConfigError
 from bridge.projections import Projection, SqlStore
 from bridge.projections.handlers.calling import RepeatBatchError
@@ -25,6 +23,8 @@ from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.stores.base import opened
 from bridge.projections.stores.engines import engine_or_url, new_engine
 from bridge.projections.stores.repeats import SmallerBatchesError
+from bridge.records.inbound import Event
+from bridge.records.json_null import is_json_null
 from bridge.writer.encoding import check_append, encode_events
 from bridge.writer.events import Model, is_model_class
 

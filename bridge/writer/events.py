@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Protocol, Self
 
 from pydantic import BaseModel
 
-from bridge.envelope.json_null import JSON_NULL
+from bridge.records.json_null import JSON_NULL
 
 __all__ = [
     "BIGINT_MAX",

@@ -6,9 +6,9 @@ from bridge.admin.context import JournalContext
 from bridge.adopt.remedy import Sample, find_remedy
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.records import TopicFacts
 from bridge.ops.cut_over.connector.report import RecordDifference
 from bridge.reconcile.content import ComparedRecord, ContentRules, Part, RelayRecords
+from bridge.records.encoder import TopicFacts
 from tests.hostile.relays import write_config
 
 _TOPIC = "shop.order"

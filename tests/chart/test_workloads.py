@@ -5,7 +5,7 @@ import json
 import pytest
 from ruamel.yaml import YAML
 
-from bridge.envelope.formats.avro.folder import load_schemas
+from bridge.records.formats.avro.folder import load_schemas
 from tests.chart.rendering import HelmError, Release, template
 from tests.chart.tools import HELM
 from tests.chart.values_schema import CHART

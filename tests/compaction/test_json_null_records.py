@@ -4,16 +4,16 @@ import pytest
 from sqlalchemy import create_engine
 
 from bridge.core.relay.batching import single_rows
-from bridge.envelope.digest import row_digests, stored_digests
-from bridge.envelope.formats.cloudevents import CloudEventsFormat
-from bridge.envelope.formats.formatter import Formatter
-from bridge.envelope.records import RowEncoder, exact_size
-from bridge.envelope.topic_names import TopicNames
+from bridge.records.digest import row_digests, stored_digests
+from bridge.records.encoder import RowEncoder, exact_size
+from bridge.records.formats.cloudevents import CloudEventsFormat
+from bridge.records.formats.formatter import Formatter
+from bridge.records.topic_names import TopicNames
 from bridge.testing import create_journal, make_events
 from bridge.writer import Event, InvalidEventError, append, read_events
-from tests.envelope.formats.encoding import SOURCE
-from tests.envelope.formats.test_blocks import _FORMATS
-from tests.envelope.rows import facts, row
+from tests.records.formats.encoding import SOURCE
+from tests.records.formats.test_blocks import _FORMATS
+from tests.records.rows import facts, row
 
 _TOPICS = {name: facts(name) for name in ("states", "log")}
 _JSON = "application/json"

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.inbound import InboundRecord
-from bridge.envelope.records import OutboundRecord
 from bridge.projections.worker.ports import Consumer, PartitionId
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord
+from bridge.records.inbound import InboundRecord
 from tests.contracts.publisher import BATCH_BYTES, KafkaSubject, a_cursor
 
 __all__ = ["ConsumerContract", "ConsumerSubject"]

@@ -10,10 +10,10 @@ from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.relay.batching import BatchStep, EncodedRow
-from bridge.envelope.published_heads import HeadRecords
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.journals.ports.heads import HeadsView
+from bridge.records.encoder import OutboundRecord
+from bridge.records.published_heads import HeadRecords
 from bridge.relay.shard.ports import Publisher
 from tests.waiting import wait_until
 

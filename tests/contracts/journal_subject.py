@@ -10,8 +10,8 @@ from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import JournalRow, Page
-from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
 from bridge.journals.ports.journal import JournalReader, PageLimits
+from bridge.records.cursor_codec import decode_cursor, encode_cursor
 
 __all__ = ["APP", "NAME", "WIDE", "JournalSubject", "Key", "Reading", "Writing", "keys"]
 

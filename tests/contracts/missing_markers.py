@@ -9,11 +9,11 @@ from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.effects import Verdict
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.headers import Header
-from bridge.envelope.records import OutboundRecord, TopicFacts
-from bridge.envelope.transactions import transaction_header
 from bridge.errors import UnavailableError
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord, TopicFacts
+from bridge.records.headers import Header
+from bridge.records.transactions import transaction_header
 from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.transactions.recovery import RecoveredState, TransactionRecovery

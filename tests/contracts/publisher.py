@@ -10,9 +10,9 @@ import pytest
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import SequencePosition
 from bridge.core.relay.effects import Verdict
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError, UnavailableError
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord
 from bridge.relay.shard.ports import CursorStore, ParkedStore, Publisher
 
 __all__ = ["CursorStoreContract", "KafkaSubject", "PublisherContract", "Seen", "a_cursor"]

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
-from bridge.envelope.inbound import Event
 from bridge.projections.handlers.off_loop import call_plain
 from bridge.projections.stores.base import ClaimLostError, ConflictError, is_conflict
 from bridge.projections.stores.control import (
@@ -18,6 +17,7 @@ from bridge.projections.stores.control import (
     SkippedEvent,
     entity_of,
 )
+from bridge.records.inbound import Event
 from tests.contracts.offset_store import ANNA, KEY, ContractWorker, ReadModelSubject, play
 
 __all__ = ["START", "TAGS", "StoreControlContract", "first_letter", "letter", "park"]

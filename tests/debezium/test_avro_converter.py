@@ -5,14 +5,14 @@ import json
 import pytest
 
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.formats.debezium import DebeziumFormat, PlacedColumn
-from bridge.envelope.formats.debezium_columns import ColumnType
-from bridge.envelope.formats.debezium_expansion import JsonExpander
-from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.formats.formatter import Formatter
-from bridge.envelope.headers import HeaderFactory
-from bridge.envelope.inbound import InboundRecord, decode
-from bridge.envelope.outbound import OutboundRecord
+from bridge.records.formats.debezium import DebeziumFormat, PlacedColumn
+from bridge.records.formats.debezium_columns import ColumnType
+from bridge.records.formats.debezium_expansion import JsonExpander
+from bridge.records.formats.decoder import PayloadDecoder
+from bridge.records.formats.formatter import Formatter
+from bridge.records.headers import HeaderFactory
+from bridge.records.inbound import InboundRecord, decode
+from bridge.records.outbound import OutboundRecord
 
 _EXPAND = {"expander": JsonExpander("payload", keep_nulls=False, keep_empty_arrays=False)}
 _ENVELOPE = {"envelope": [PlacedColumn("n", "count", ColumnType("smallint not null"))]}

@@ -8,16 +8,16 @@ from hypothesis import strategies as st
 
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.cut_over import is_connector_record
-from bridge.envelope.formats.base import UnencodableError
-from bridge.envelope.formats.debezium import decode_debezium
-from bridge.envelope.formats.debezium_columns import ColumnType
-from bridge.envelope.formats.debezium_converters import java_string
-from bridge.envelope.headers import HeaderFactory
-from bridge.envelope.inbound import InboundRecord, decode
-from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import ConfigError
 from bridge.kafka.record_formats import debezium_format, formatter_of
+from bridge.records.cut_over import is_connector_record
+from bridge.records.formats.base import UnencodableError
+from bridge.records.formats.debezium import decode_debezium
+from bridge.records.formats.debezium_columns import ColumnType
+from bridge.records.formats.debezium_converters import java_string
+from bridge.records.headers import HeaderFactory
+from bridge.records.inbound import InboundRecord, decode
+from bridge.records.outbound import OutboundRecord
 
 _ENVELOPE = {"envelope": "type:eventType", "schema_name": "shop.public.outbox"}
 

@@ -6,13 +6,13 @@ from confluent_kafka import KafkaException
 from bridge.config import Config
 from bridge.core.relay.effects import Failed
 from bridge.demo.mock_cluster import MockCluster
-from bridge.envelope.records import OutboundRecord
 from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.client import diagnosis
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.stale_metadata import existing_on_controller
 from bridge.reconcile.topics import read_records
+from bridge.records.encoder import OutboundRecord
 
 CONFIG = Config.model_validate(
     {

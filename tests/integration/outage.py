@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.choice import chosen_publisher
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.produce.transactional import TransactionalPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
+from bridge.records.encoder import OutboundRecord
 from tests.contracts.missing_markers import (
     CURSORS,
     HELD,

@@ -10,13 +10,13 @@ from confluent_kafka.admin import AclOperation, ResourceType
 
 from bridge.config import load_config
 from bridge.core.model.murmur2 import partition_of
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import cursor_store
 from bridge.ops.cursors.accept_partitions import PartitionUpdater
+from bridge.records.encoder import OutboundRecord
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
 from tests.hostile.relays import Relay
 from tests.integration.administration import Acl, Administrator

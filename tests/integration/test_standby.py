@@ -12,8 +12,8 @@ from ruamel.yaml import YAML
 
 from bridge.admin.fenced_commit import CursorUpdate
 from bridge.config import load_config
-from bridge.envelope.records import OutboundRecord
 from bridge.ops.reanchor.reanchorer import Reanchorer
+from bridge.records.encoder import OutboundRecord
 from tests.hostile.relays import Bridge, Relay
 from tests.hostile.targets import BRIDGE
 from tests.integration.stage import Stage, event_ids, rows

@@ -9,7 +9,6 @@ from typing import cast
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from bridge.envelope.cursor_codec import encode_cursor
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
@@ -18,6 +17,7 @@ from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.parked import KafkaParkedStore
+from bridge.records.cursor_codec import encode_cursor
 from tests.contracts.parked_store import ParkedStoreContract
 from tests.contracts.publisher import (
     BATCH_BYTES,

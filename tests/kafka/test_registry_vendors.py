@@ -5,17 +5,17 @@ from contextlib import closing
 
 import pytest
 
-from bridge.envelope.formats.base import UnencodableError
-from bridge.envelope.inbound import InboundRecord, decode
-from bridge.envelope.records import RowEncoder
 from bridge.errors import ConfigError, UnavailableError
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import formatter_of, payload_decoder, schema_ids_of
 from bridge.ops.check.schemas import check_subjects
+from bridge.records.encoder import RowEncoder
+from bridge.records.formats.base import UnencodableError
+from bridge.records.inbound import InboundRecord, decode
 from tests.config.build import SOUND, load_text
-from tests.envelope.formats.encoding import header_bytes
-from tests.envelope.formats.typed import enum, logical, record
-from tests.envelope.rows import facts, row
+from tests.records.formats.encoding import header_bytes
+from tests.records.formats.typed import enum, logical, record
+from tests.records.rows import facts, row
 from tests.services.registry_mock import VENDORS, mock_registry
 
 _FIRST, _SECOND = record(n="int"), record(n="int", note=("string", ""))

@@ -12,11 +12,11 @@ import pytest
 
 from bridge.config.schema_registry import SchemaRegistry
 from bridge.core.model.parking import REGISTRY_UNAVAILABLE
-from bridge.envelope.formats.avro.schema import AvroSchema
-from bridge.envelope.formats.base import UnencodableError
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
+from bridge.records.formats.avro.schema import AvroSchema
+from bridge.records.formats.base import UnencodableError
 from tests.services.certificates import Identity
 
 _A, _B = (AvroSchema(json.dumps({"type": "record", "name": n, "fields": []})) for n in "AB")

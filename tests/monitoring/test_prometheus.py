@@ -12,12 +12,12 @@ from ruamel.yaml import YAML
 
 from bridge.config import load_config
 from bridge.config.values import LOG_BYTES_MIN
-from bridge.envelope.lost_events import LostEvent, LostEvents
-from bridge.envelope.parked_codec import note_key
-from bridge.envelope.pause_codec import OPERATOR, Pause
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import kafka_settings, pause_store
 from bridge.kafka.state.parked import write_requests
+from bridge.records.lost_events import LostEvent, LostEvents
+from bridge.records.parked_codec import note_key
+from bridge.records.pause_codec import OPERATOR, Pause
 from tests.hostile.relays import Bridge, write_config
 from tests.integration.outbox_stage import OutboxStage
 from tests.integration.stage import Stage, rows

@@ -8,8 +8,8 @@ import pytest
 import bridge
 from bridge.admin.losses import open_losses
 from bridge.core.model.losses import LossCause
-from bridge.envelope.lost_events import acknowledgement_notes, given_up_note
-from bridge.envelope.parked_codec import ParkedLedger
+from bridge.records.lost_events import acknowledgement_notes, given_up_note
+from bridge.records.parked_codec import ParkedLedger
 
 
 @pytest.mark.parametrize("cause", LossCause)

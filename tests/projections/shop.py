@@ -15,11 +15,11 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from bridge.config import Config
 from bridge.core.model.positions import SortKey
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.records import RowEncoder, mark_late
-from bridge.envelope.topic_names import TopicNames
 from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.projections import Event, Projection, SqlStore
 from bridge.projections.stores.base import OffsetStore
+from bridge.records.encoder import RowEncoder, mark_late
+from bridge.records.topic_names import TopicNames
 from tests.waiting import wait_until
 
 __all__ = ["Applied", "ReadModel", "Shop", "catch_up", "numbers", "soon"]

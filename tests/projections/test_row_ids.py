@@ -9,11 +9,11 @@ import pytest
 
 from bridge.config import load_config
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey
-from bridge.envelope.subscription import JournalTraits
 from bridge.projections import MemoryStore, Projection, SqlStore
 from bridge.projections.row_ids import row_entries
 from bridge.projections.stores.base import opened
 from bridge.projections.stores.control import DeadLetter
+from bridge.records.subscription import JournalTraits
 from bridge.testing import make_events
 from bridge.writer import Event
 from tests.integration.outbox_stage import OutboxStage

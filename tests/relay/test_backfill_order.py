@@ -4,9 +4,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core.compare.order import CLOSE_MS
-from bridge.envelope.topic_names import TopicNames
+from bridge.records.topic_names import TopicNames
 from bridge.relay.backfill_order import has_unordered_key, keys_in_doubt
-from tests.envelope.rows import row
+from tests.records.rows import row
 
 _NAMES = TopicNames(app="shop", journal="orders", template="{tag}", compacted=["states"])
 

@@ -6,9 +6,9 @@ from psycopg import sql
 
 from bridge.admin.cursor_reset import CursorReset
 from bridge.config import load_config
-from bridge.envelope.lost_events import MAX_LISTED, LostEvent, LostEvents
 from bridge.errors import OperatorError, UnavailableError
 from bridge.ops.reanchor.automatic import AutomaticReanchoring
+from bridge.records.lost_events import MAX_LISTED, LostEvent, LostEvents
 from tests.hostile.targets import BRIDGE
 from tests.integration.stage import rows
 from tests.service.port import served

@@ -7,10 +7,10 @@ import pytest
 from bridge.admin.pause import relays_paused
 from bridge.cli.entry_point import run
 from bridge.config import load_config
-from bridge.envelope.pause_codec import Pause
 from bridge.errors import PausedError
 from bridge.kafka.client.lifecycle import in_background
 from bridge.kafka.factory import pause_store
+from bridge.records.pause_codec import Pause
 from bridge.relay.factory import assemble_relay
 from tests.integration.administration import Administrator
 from tests.integration.stage import rows

@@ -4,8 +4,8 @@ from collections import Counter
 from dataclasses import replace
 from random import Random
 
-from bridge.envelope.cursor_codec import decode_cursor
-from bridge.envelope.records import OutboundRecord
+from bridge.records.cursor_codec import decode_cursor
+from bridge.records.encoder import OutboundRecord
 from tests.doubles.journals.database import MemoryDatabase, State, StoredRow
 from tests.doubles.kafka.broker import MemoryBroker, ProducerSession
 from tests.doubles.kafka.broker import _Outcome as Outcome

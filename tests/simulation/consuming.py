@@ -5,11 +5,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from contextlib import contextmanager, suppress
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.inbound import InboundRecord
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.consume.group_consumer import RebalanceListener
 from bridge.projections.worker.ports import PartitionId
+from bridge.records.inbound import InboundRecord
 from tests.doubles.kafka.adapters import MemoryTopics
 from tests.doubles.kafka.broker import BrokerError, StoredRecord
 from tests.simulation.cluster import SimBroker

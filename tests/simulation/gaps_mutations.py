@@ -6,8 +6,8 @@ from unittest.mock import patch
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.relay.effects import Attached
-from bridge.envelope import cursor_codec
 from bridge.journals.gaps.journal import GapsJournal
+from bridge.records import cursor_codec
 from tests.doubles.journals.gaps import MemoryFence, MemoryGaps
 from tests.simulation.mutation import Mutation
 

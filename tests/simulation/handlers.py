@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from bridge.envelope.inbound import Event
+from bridge.records.inbound import Event
 from tests.simulation.network import NetworkModel
 from tests.simulation.plan import Plan, RandomStreams
 from tests.simulation.read_model_oracle import ALL_TOPICS, Delivered

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from bridge.core.model.numbering import counted, last_number, with_numbers
-from bridge.envelope.event_copies import copied_number, copied_rows
 from bridge.errors import UnavailableError
+from bridge.records.event_copies import copied_number, copied_rows
 from tests.doubles.kafka.adapters import translated_errors
 
 

@@ -16,11 +16,11 @@ from bridge.core.model.positions import (
 from bridge.core.model.published_head import NOTHING_PUBLISHED, PublishedHead
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
-from bridge.envelope.cursor_codec import decode_cursor
-from bridge.envelope.headers import LATE_HEADER
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.published_heads import decode_head
-from bridge.envelope.records import OutboundRecord
+from bridge.records.cursor_codec import decode_cursor
+from bridge.records.encoder import OutboundRecord
+from bridge.records.headers import LATE_HEADER
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.published_heads import decode_head
 from tests.doubles.journals.database import StoredRow
 from tests.doubles.kafka.broker import StoredRecord
 from tests.simulation.read_model_oracle import ALL_TOPICS, ReadModelOracle, Rows

@@ -8,12 +8,12 @@ from unittest.mock import AsyncMock, patch
 
 from bridge.core.projection.merge import Lane
 from bridge.core.projection.offsets import AppliedEvents, PartitionOwnership
-from bridge.envelope.subscription import Subscription
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import DeadLetter, entity_of
 from bridge.projections.stores.memory import MemoryControl, MemoryStore
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.lanes import LaneFinder
+from bridge.records.subscription import Subscription
 from tests.simulation.mutation import Mutation
 
 __all__ = ["PROJECTION_MUTATIONS"]

@@ -2,14 +2,14 @@
 
 from collections import Counter
 
-from bridge.envelope.subscription import Subscription
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import BridgeError
 from bridge.projections import Projection
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.worker.claimer import PartitionClaimer
 from bridge.projections.worker.loop import Worker
+from bridge.records.subscription import Subscription
+from bridge.records.topic_names import TopicNames
 from tests.simulation.cluster import SimBroker
 from tests.simulation.consuming import SimConsumer, SimLogs, SimTopics
 from tests.simulation.coordinator import Coordinator

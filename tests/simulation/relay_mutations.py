@@ -14,7 +14,7 @@ from bridge.core.relay.batching import Batcher, EncodedRow
 from bridge.core.relay.dedupe import DedupeResult, DedupeWindow, _Run
 from bridge.core.relay.effects import Attached
 from bridge.core.relay.machine import RelayMachine, RelaySettings
-from bridge.envelope.dead_letters import ParkingRecords
+from bridge.records.dead_letters import ParkingRecords
 from tests.simulation.mutation import Mutation
 
 __all__ = ["RELAY_MUTATIONS"]

@@ -4,10 +4,10 @@ import asyncio
 from collections import Counter
 from contextlib import suppress
 
-from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.control import PartitionStart, entity_of
+from bridge.records.subscription import Subscription
 from tests.simulation.consuming import SimTopics
 from tests.simulation.event_loop import SimLoop, run_coroutine
 from tests.simulation.network import NetworkModel

@@ -8,7 +8,7 @@ transaction, because within one a relay would notice the lower number.
 import math
 from collections.abc import Mapping
 
-from bridge.envelope.inbound import Event, InboundRecord
+from bridge.records.inbound import Event, InboundRecord
 from tests.simulation.plan import UNNUMBERED, Plan, RandomStreams
 
 __all__ = ["SecondLives", "journal_number"]

@@ -8,13 +8,13 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.machine import RelayMachine, RelaySettings
 from bridge.core.watermark.planner import WatermarkSettings
-from bridge.envelope.dead_letters import ParkingRecords
-from bridge.envelope.published_heads import HeadRecords
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.envelope.topic_names import TopicNames
 from bridge.journals.gaps.journal import GapsJournal
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
+from bridge.records.dead_letters import ParkingRecords
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.published_heads import HeadRecords
+from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import StateReaders

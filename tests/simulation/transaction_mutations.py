@@ -13,10 +13,10 @@ from bridge.core.relay.effects import CursorRead, Failed, Published
 from bridge.core.relay.machine import RelayMachine
 from bridge.core.relay.manifest import ManifestEntry
 from bridge.core.relay.missing_markers import TransactionId
-from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import transaction_of
 from bridge.errors import UnavailableError
+from bridge.records.cursor_codec import decode_cursor, encode_cursor
+from bridge.records.encoder import OutboundRecord
+from bridge.records.transactions import transaction_of
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.transactions import lost_records
 from bridge.relay.shard.transactions.lost_records import LostRecordFinder

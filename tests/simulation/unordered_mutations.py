@@ -11,8 +11,8 @@ from bridge.core.watermark.contiguous import ReadyEvent
 from bridge.core.watermark.feed_scan import FeedScan
 from bridge.core.watermark.scan import Scan, ScanResult
 from bridge.core.watermark.sweep import Sweep
-from bridge.envelope.published_heads import HeadRecords
 from bridge.journals.watermark.journal import WatermarkJournal
+from bridge.records.published_heads import HeadRecords
 from tests.simulation.mutation import Mutation
 
 __all__ = ["UNORDERED_MUTATIONS"]

@@ -38,7 +38,7 @@ _LIBRARY_TESTS = (
     "tests/config",
     "tests/demo/test_demo.py",
     "tests/drivers",
-    "tests/envelope",
+    "tests/records",
     "tests/logs",
     "tests/kafka/client/test_lifecycle.py",
     "tests/projections/stores",

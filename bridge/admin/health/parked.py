@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from bridge.envelope.parked_codec import ParkedLedger
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["ParkedSummary", "summary_of"]
 

@@ -8,8 +8,8 @@ from bridge.adopt.debezium_import.connector import Connector
 from bridge.adopt.debezium_import.database import EventSource
 from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.config.variables import expand, referenced
-from bridge.envelope.formats.debezium_columns import NOT_NULL
 from bridge.errors import BridgeError, ConfigError
+from bridge.records.formats.debezium_columns import NOT_NULL
 from bridge.redact import redact
 
 __all__ = ["Column", "TypeResolver", "read_columns"]

@@ -8,15 +8,15 @@ from bridge.adopt.debezium_import.connector import Connector
 from bridge.adopt.debezium_import.converters import Converters
 from bridge.adopt.debezium_import.database import EventSource
 from bridge.adopt.debezium_import.transforms import Transforms
-from bridge.envelope.formats.debezium_columns import (
+from bridge.errors import ConfigError
+from bridge.layouts.references import MESSAGE, written
+from bridge.records.formats.debezium_columns import (
     COLUMN_TYPES,
     KEY_TYPES,
     NOT_NULL,
     PAYLOAD_TYPES,
 )
-from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN
-from bridge.errors import ConfigError
-from bridge.layouts.references import MESSAGE, written
+from bridge.records.formats.transforms import DEBEZIUM_TRACE_COLUMN
 
 __all__ = ["RouterTranslation"]
 

@@ -5,11 +5,11 @@ from itertools import islice
 from typing import Final
 
 from bridge.config import Config
-from bridge.envelope.cut_over import ID_HEADER, is_connector_record
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.consume.ranges import LogRecord, RangeReader, SilenceLimit
 from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
+from bridge.records.cut_over import ID_HEADER, is_connector_record
 
 __all__ = ["converters_of", "recent_records"]
 

@@ -7,7 +7,7 @@ envelope that holds it, and the paths to its small members still work.
 from hashlib import blake2b
 from typing import Any, Final
 
-from bridge.envelope.formats.exact_json import is_deeper_than, json_text, parse_verbatim
+from bridge.records.formats.exact_json import is_deeper_than, json_text, parse_verbatim
 
 __all__ = ["abridged", "abridged_bytes"]
 

@@ -5,8 +5,8 @@ from typing import Final
 
 from bridge.adopt.discover.guessing import Guess, Guesses, names_tenant, numbered_by, topic_columns
 from bridge.adopt.discover.tables import TableFacts, plain_name
-from bridge.envelope.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 from bridge.layouts import Layout
+from bridge.records.formats.transforms import DEBEZIUM_TRACE_COLUMN, TRACE_HEADERS
 
 __all__ = [
     "key_guesses",

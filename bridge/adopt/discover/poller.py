@@ -7,8 +7,8 @@ from typing import Any, Final
 from bridge.adopt.discover.guessing import Guess, mark_columns, names_topic, status_columns
 from bridge.adopt.discover.tables import TableFacts, plain_name
 from bridge.config.columns import Columns, layout_of
-from bridge.envelope.topic_names import escape_tag
 from bridge.layouts import Layout, SentMark
+from bridge.records.topic_names import escape_tag
 
 __all__ = [
     "named_marks",

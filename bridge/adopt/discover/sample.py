@@ -11,13 +11,13 @@ from bridge.adopt.discover.tables import SampledRow, TableFacts, key_text, text_
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.records import OutboundRecord, RowEncoder, unlimited_topic
 from bridge.errors import shortened
 from bridge.journals.shared.rows.mapper import RAW_PREFIX, RowMapper
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import formatter_of
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 from bridge.layouts.references import SCHEMA, TABLE
+from bridge.records.encoder import OutboundRecord, RowEncoder, unlimited_topic
 from bridge.redact import redact
 
 __all__ = ["encoded_rows", "sample_record"]

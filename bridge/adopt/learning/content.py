@@ -19,12 +19,12 @@ from bridge.adopt.learning.sources import (
     proved,
 )
 from bridge.adopt.learning.times import SENDING_MS, time_forms, time_ns
-from bridge.envelope.formats.exact_json import JsonNumber, json_text
-from bridge.envelope.formats.shape_parts import EVENT_ID, EVENT_TIME
-from bridge.envelope.formats.shaped import MERGED, MemberPath
 from bridge.kafka.canonical_content import canonical_json
 from bridge.layouts import Layout
 from bridge.layouts.references import written
+from bridge.records.formats.exact_json import JsonNumber, json_text
+from bridge.records.formats.shape_parts import EVENT_ID, EVENT_TIME
+from bridge.records.formats.shaped import MERGED, MemberPath
 
 __all__ = ["ContentLearner"]
 

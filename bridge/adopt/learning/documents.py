@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final
 
-from bridge.envelope.formats.exact_json import parse_verbatim
-from bridge.envelope.formats.shaped import MemberPath
 from bridge.kafka.canonical_content import canonical_json
+from bridge.records.formats.exact_json import parse_verbatim
+from bridge.records.formats.shaped import MemberPath
 
 __all__ = ["as_text", "members_of", "parsed", "plain"]
 

@@ -11,11 +11,11 @@ from bridge.adopt.discover.database import DatabaseSurvey
 from bridge.adopt.discover.tables import SampledRow, TableFacts, text_at
 from bridge.adopt.learning.pairing import Pair, RowIndex
 from bridge.adopt.learning.topic_survey import TopicSurvey
-from bridge.envelope.topic_names import MAX_NAME_LENGTH
 from bridge.errors import BridgeError
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.layouts import Layout
+from bridge.records.topic_names import MAX_NAME_LENGTH
 
 __all__ = ["MIN_WHOLE_PAIRS", "Evidence", "SeenRows", "TopicSearch"]
 

@@ -8,8 +8,8 @@ from bridge.adopt.discover.guessing import Guess
 from bridge.adopt.discover.tables import plain_name, text_at
 from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.sources import ABSENT, can_be_named, proved
-from bridge.envelope.formats.exact_json import JsonNumber
 from bridge.layouts import Layout
+from bridge.records.formats.exact_json import JsonNumber
 
 __all__ = ["map_guess", "resembles"]
 

@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 from bridge.adopt.discover.guessing import bookkeeping_columns
 from bridge.adopt.discover.tables import SampledRow, TableFacts, text_at
 from bridge.adopt.learning.documents import as_text, members_of, parsed, plain
-from bridge.envelope.formats.shape_parts import base64_text
 from bridge.kafka.consume.ranges import LogRecord
+from bridge.records.formats.shape_parts import base64_text
 
 __all__ = ["Pair", "RowIndex"]
 

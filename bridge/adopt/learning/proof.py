@@ -14,15 +14,15 @@ from bridge.adopt.learning.times import SENDING_MS
 from bridge.config import Config
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.formats.exact_json import json_text
-from bridge.envelope.headers import CONTENT_TYPE_HEADER
-from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import shortened
 from bridge.kafka.canonical_content import canonical_json, is_trace_header
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.factory import topic_names
 from bridge.layouts import reference
 from bridge.reconcile.content import ComparedRecord, ContentRules, form_of
+from bridge.records.formats.exact_json import json_text
+from bridge.records.headers import CONTENT_TYPE_HEADER
+from bridge.records.outbound import OutboundRecord
 from bridge.redact import redact
 
 __all__ = ["Contrast", "RecordComparer", "TopicProof", "differing_headers", "prove"]

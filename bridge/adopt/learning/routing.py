@@ -13,8 +13,8 @@ from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.maps import resembles
 from bridge.adopt.learning.sources import SourceFinder, can_be_named, proved
 from bridge.core.model.partitioners import KEY_HASHES
-from bridge.envelope.topic_names import escape_tag
 from bridge.layouts import Layout
+from bridge.records.topic_names import escape_tag
 
 __all__ = ["key_columns", "partitioner_guess", "topic_rule"]
 

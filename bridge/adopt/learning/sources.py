@@ -17,11 +17,11 @@ from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.times import time_forms, time_ns
 from bridge.config.shape import PartKeys
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.formats.base import UnencodableError
-from bridge.envelope.formats.shape_parts import PartWriter, SourceValues
 from bridge.kafka.canonical_content import canonical_json
 from bridge.layouts import Layout, reference
 from bridge.layouts.references import placed_name, written
+from bridge.records.formats.base import UnencodableError
+from bridge.records.formats.shape_parts import PartWriter, SourceValues
 
 __all__ = ["ABSENT", "ENOUGH_RECORDS", "MAJORITY", "SourceFinder", "can_be_named", "proved"]
 

@@ -12,10 +12,10 @@ from bridge.adopt.learning.documents import members_of, parsed, plain
 from bridge.adopt.learning.evidence import Evidence
 from bridge.adopt.learning.pairing import Pair
 from bridge.config.shape import PartKeys
-from bridge.envelope.formats.exact_json import JsonNumber, json_text
-from bridge.envelope.formats.shape_parts import EVENT_TIME
-from bridge.envelope.formats.time_forms import read_time_ns
 from bridge.layouts import Layout
+from bridge.records.formats.exact_json import JsonNumber, json_text
+from bridge.records.formats.shape_parts import EVENT_TIME
+from bridge.records.formats.time_forms import read_time_ns
 
 __all__ = ["SENDING_MS", "record_time_guess", "time_forms", "time_ns", "zone_guess"]
 

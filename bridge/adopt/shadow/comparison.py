@@ -19,9 +19,9 @@ from bridge.adopt.learning.pairing import RowIndex
 from bridge.adopt.learning.proof import Contrast, RecordComparer
 from bridge.config import Config
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import shortened
 from bridge.kafka.consume.ranges import LogRecord
+from bridge.records.outbound import OutboundRecord
 from bridge.redact import redact
 
 __all__ = ["ShadowComparison", "ShadowReport"]

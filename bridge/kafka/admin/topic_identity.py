@@ -5,10 +5,10 @@ from collections.abc import Iterable, Sequence
 from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.records import TopicFacts
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import heads_topic_name
+from bridge.records.encoder import TopicFacts
+from bridge.records.topic_names import TopicNames
 
 __all__ = [
     "TopicLister",

@@ -9,10 +9,10 @@ from contextlib import suppress
 from functools import cache
 from typing import NamedTuple
 
-from bridge.envelope.records import TopicFacts
 from bridge.errors import BridgeError, SetupError
 from bridge.kafka.admin.topic_settings import IN_SYNC, UNCLEAN_ELECTIONS, in_sync_settings
 from bridge.logs import get_logger
+from bridge.records.encoder import TopicFacts
 
 __all__ = [
     "RiskLog",

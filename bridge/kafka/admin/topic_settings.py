@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 from confluent_kafka import KafkaError
 
-from bridge.envelope.topic_names import matches_any
 from bridge.errors import SetupError
+from bridge.records.topic_names import matches_any
 
 __all__ = [
     "COMPACTED_TAG_TOPIC_CONFIG",

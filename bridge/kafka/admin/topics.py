@@ -20,8 +20,6 @@ from confluent_kafka.admin import (
 )
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.records import TopicFacts
-from bridge.envelope.topic_names import collision_key
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.kafka.admin.topic_requirements import missing_topic
@@ -45,6 +43,8 @@ from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
 from bridge.logs import get_logger
+from bridge.records.encoder import TopicFacts
+from bridge.records.topic_names import collision_key
 from bridge.retry import attempts
 
 __all__ = [

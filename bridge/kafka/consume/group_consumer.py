@@ -12,7 +12,6 @@ from typing import Any, Protocol
 from aiokafka import ConsumerRebalanceListener, TopicPartition
 from aiokafka.errors import IllegalStateError, KafkaError, NoOffsetForPartitionError
 
-from bridge.envelope.inbound import InboundRecord
 from bridge.errors import BridgeError
 from bridge.kafka.client.aiokafka_adapter import (
     MarkerTolerantConsumer,
@@ -25,6 +24,7 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.lane_assignor import LaneAssignor
 from bridge.kafka.consume.read_watch import ReadWatch
+from bridge.records.inbound import InboundRecord
 
 __all__ = ["GroupConsumer", "RebalanceListener", "client_options"]
 

@@ -5,13 +5,13 @@ from typing import Final
 
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END
 
-from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import NO_END, LogRecord, RangeReader, SilenceLimit
+from bridge.records.encoder import TopicFacts
 
 __all__ = ["last_records", "read_partition", "tail"]
 

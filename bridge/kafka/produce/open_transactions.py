@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 from confluent_kafka import Message
 
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
+from bridge.records.encoder import OutboundRecord
 
 __all__ = ["KafkaTails", "LogEnd", "RecordFilter", "WrittenRecord"]
 

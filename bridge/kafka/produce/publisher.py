@@ -10,7 +10,6 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.admin_calls import BrokerWait, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import kafka_errors, outage, to_failure
@@ -19,6 +18,7 @@ from bridge.kafka.client.oauth_tokens import prefetch_token
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.diagnostics import delivery_timeout_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
+from bridge.records.encoder import OutboundRecord
 
 __all__ = ["KafkaPublisher"]
 

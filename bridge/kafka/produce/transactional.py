@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from confluent_kafka import KafkaException
 
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.headers import Header
-from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.errors import to_failure
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.throttling import Throttling
+from bridge.records.encoder import SEND_TIME, OutboundRecord
+from bridge.records.headers import Header
 
 __all__ = ["OffsetCheck", "TransactionalPublisher"]
 

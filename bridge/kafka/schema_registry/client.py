@@ -10,8 +10,6 @@ from typing import Any
 
 from bridge.config.schema_registry import SchemaRegistry
 from bridge.drivers.extras import require_driver
-from bridge.envelope.formats.avro.linking import shared_types
-from bridge.envelope.formats.avro.schema import AvroSchema, without_comments
 from bridge.errors import (
     BridgeError,
     ConfigError,
@@ -20,6 +18,8 @@ from bridge.errors import (
     UnavailableError,
     shortened,
 )
+from bridge.records.formats.avro.linking import shared_types
+from bridge.records.formats.avro.schema import AvroSchema, without_comments
 
 __all__ = ["ReadOnlyError", "RegistryClient", "SchemaRefusedError"]
 

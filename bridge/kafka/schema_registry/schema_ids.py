@@ -8,10 +8,10 @@ from typing import Literal
 
 from bridge.config.schema_registry import SubjectStrategy
 from bridge.core.model.parking import REGISTRY_UNAVAILABLE
-from bridge.envelope.formats.avro.schema import AvroSchema
-from bridge.envelope.formats.base import UnencodableError
 from bridge.errors import BridgeError, SetupError, UnavailableError
 from bridge.kafka.schema_registry.client import RegistryClient, SchemaRefusedError
+from bridge.records.formats.avro.schema import AvroSchema
+from bridge.records.formats.base import UnencodableError
 
 __all__ = ["MAX_WAITING_EVENTS", "SchemaIds", "subject_of"]
 

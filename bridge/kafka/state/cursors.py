@@ -4,13 +4,13 @@ from collections import deque
 from dataclasses import dataclass
 
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cursor_codec import decode_cursor
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.errors import kafka_errors
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.state_partition import StatePartition
+from bridge.records.cursor_codec import decode_cursor
 
 __all__ = [
     "CommittedCursor",

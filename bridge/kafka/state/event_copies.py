@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
-from bridge.envelope.event_copies import copied_number, copied_rows
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import read_offset_ranges
 from bridge.kafka.admin.topics import KafkaTopics
@@ -11,6 +10,7 @@ from bridge.kafka.client.errors import kafka_errors, outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord, OffsetRanges, RangeReader, SilenceLimit
+from bridge.records.event_copies import copied_number, copied_rows
 
 __all__ = ["KafkaEventCopies"]
 

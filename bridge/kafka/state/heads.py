@@ -10,8 +10,6 @@ from pathlib import Path
 
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import persistence_id_bytes, persistence_id_text
-from bridge.envelope.published_heads import decode_head
-from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.errors import kafka_errors
@@ -20,6 +18,8 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.state.state_partition import StatePartition
 from bridge.logs import get_logger
+from bridge.records.encoder import TopicFacts
+from bridge.records.published_heads import decode_head
 
 __all__ = ["CachedOffset", "HeadsCache", "KafkaHeads"]
 

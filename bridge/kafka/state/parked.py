@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from bridge.core.model.parking import ReleaseRequest
-from bridge.envelope.parked_codec import ParkedLedger, encode_request, request_key
 from bridge.errors import OperatorError
 from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
 from bridge.kafka.client.errors import kafka_errors, outage
@@ -13,6 +12,7 @@ from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.state_partition import StatePartition
+from bridge.records.parked_codec import ParkedLedger, encode_request, request_key
 
 __all__ = ["KafkaParkedStore", "request_release", "write_requests"]
 

@@ -5,13 +5,13 @@ from collections.abc import Iterable
 from confluent_kafka import KafkaException
 
 from bridge.clock import wall_clock_ms
-from bridge.envelope.parked_codec import PAUSE_KEY_PREFIX
-from bridge.envelope.pause_codec import Pause, decode_pause, encode_pause, pause_key
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.errors import to_bridge_error
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.parked import write_requests
 from bridge.kafka.state.state_partition import StatePartition
+from bridge.records.parked_codec import PAUSE_KEY_PREFIX
+from bridge.records.pause_codec import Pause, decode_pause, encode_pause, pause_key
 
 __all__ = ["KafkaPauses"]
 

@@ -6,10 +6,10 @@ from itertools import groupby
 from bridge.admin.check_result import CheckResult, catch_errors
 from bridge.config import Config, Journal, Topics
 from bridge.config.security import KafkaSecurity
-from bridge.envelope.topic_names import TopicNames, collision_key
 from bridge.kafka.factory import kafka_settings, topic_names
 from bridge.kafka.produce.choice import librdkafka_reason
 from bridge.ops.check.schemas import check_folder
+from bridge.records.topic_names import TopicNames, collision_key
 
 __all__ = ["ABOUT", "check_configuration", "colliding_topics"]
 

@@ -7,12 +7,12 @@ from pathlib import Path
 from bridge.admin.check_result import CheckResult
 from bridge.config import Config
 from bridge.config.schema_registry import SubjectStrategy
-from bridge.envelope.formats.avro.envelope import envelope_schema
-from bridge.envelope.formats.avro.folder import SchemaFolder, read_folder
-from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.kafka.schema_registry.client import ReadOnlyError, RegistryClient, SchemaRefusedError
 from bridge.kafka.schema_registry.schema_ids import subject_of
+from bridge.records.formats.avro.envelope import envelope_schema
+from bridge.records.formats.avro.folder import SchemaFolder, read_folder
+from bridge.records.formats.avro.schema import AvroSchema
 
 __all__ = ["check_folder", "check_registry", "check_subjects"]
 

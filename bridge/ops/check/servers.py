@@ -24,8 +24,6 @@ from bridge.adopt.configured import table_risks
 from bridge.adopt.discover.differences import zone_problems
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
-from bridge.envelope.records import TopicFacts
-from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.ports.health import JournalHealth, Lag
 from bridge.journals.registry import open_outbox_table
@@ -46,6 +44,8 @@ from bridge.ops.check.topics import (
     check_known_topics,
     check_tag_topic,
 )
+from bridge.records.encoder import TopicFacts
+from bridge.records.routing import require_same_routing
 from bridge.relay.hints import complete_hint
 from bridge.relay.risks import hint_of, risk_refusal, risks_at_init, set_up_risks
 from bridge.relay.start_check import ignored_start, require_first_cursor

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Mapping
 
 from bridge.admin.check_result import CheckResult, result_of_error
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.health import Lag
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topic_requirements import require_not_compacted
 from bridge.kafka.admin.topic_settings import COMPACTED_TAG_TOPIC_CONFIG
+from bridge.records.encoder import TopicFacts
 
 __all__ = [
     "check_compacted_topic",

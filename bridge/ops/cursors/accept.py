@@ -7,9 +7,9 @@ from bridge.admin.context import JournalContext
 from bridge.admin.fenced_commit import cursors_in_use, update_cursors
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.routing import changes_format, routing_changes
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import routing_of
+from bridge.records.routing import changes_format, routing_changes
 from bridge.relay.clean_up_proof import revoke_proofs
 
 __all__ = ["FormatUpdater", "RoutingUpdater"]

@@ -13,12 +13,12 @@ from bridge.core.model.partition_history import switched
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Failed
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.records import TopicFacts
 from bridge.errors import SetupError, UnavailableError
 from bridge.kafka.admin.topic_identity import require_acceptable_topic
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.records.encoder import TopicFacts
 from bridge.relay.factory import process_name
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 

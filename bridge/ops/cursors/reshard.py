@@ -17,15 +17,15 @@ from bridge.core.relay.resharding import (
     merged_topics,
     plan_reshard,
 )
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.parked_resharding import copies_for_shard, tombstones_for_moved
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError, SetupError
 from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import parked_store, routing_of
 from bridge.logs import get_logger
+from bridge.records.encoder import OutboundRecord
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.parked_resharding import copies_for_shard, tombstones_for_moved
+from bridge.records.routing import require_same_routing
 from bridge.relay.factory import process_name
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingStep

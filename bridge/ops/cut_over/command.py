@@ -9,8 +9,6 @@ from bridge.admin.context import JournalContext
 from bridge.admin.cursor_reset import CursorReset
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import POLLER_NOTE, CutOver
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import SetupError
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
 from bridge.journals.shared.trigger.renumbering import Renumbering
@@ -21,6 +19,8 @@ from bridge.ops.cut_over.poller.detection import is_from_poller, named_topics
 from bridge.ops.cut_over.poller.plan import PollerPlan, SecondPollerPlan
 from bridge.reconcile.topics import read_records
 from bridge.reconcile.verdict import IfUnknown
+from bridge.records.cut_over import POLLER_NOTE, CutOver
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.take_over import TakeOver
 
 __all__ = ["CutOverCommand", "is_cut_over"]

@@ -10,8 +10,6 @@ from bridge.admin.context import JournalContext
 from bridge.clock import wall_clock_ms
 from bridge.core.compare.answer import Answer
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -25,6 +23,8 @@ from bridge.reconcile.retention import CLOCK_SKEW_MS
 from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.topics import read_messages, tag_topics
 from bridge.reconcile.verdict import IfUnknown, TopicEvidence
+from bridge.records.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.backfill_order import doubtful_backfill_keys
 
 __all__ = ["Choices", "CutOverPlan", "ProducerEvidence", "refusal", "spans_after"]

@@ -12,10 +12,10 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.rows import persistence_id_bytes
-from bridge.envelope.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.kafka.consume.ranges import LogRecord
 from bridge.kafka.consume.tail import read_partition
+from bridge.records.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = [
     "dead_letter_json",

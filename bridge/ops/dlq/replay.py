@@ -9,11 +9,11 @@ from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.sharding import Shard
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import ConfigError
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import parked_store
 from bridge.kafka.state.parked import request_release
+from bridge.records.parked_codec import ParkedLedger
 from bridge.retry import attempts
 
 __all__ = ["ReleaseResults", "find_parked", "release"]

@@ -5,10 +5,10 @@ from dataclasses import asdict
 from typing import Any
 
 from bridge.admin.text import age, printable
-from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.projections.hints import command
 from bridge.projections.stores.control import SkippedEvent, WaitingEntity
+from bridge.records.inbound import Event
 
 __all__ = ["dead_letter_lines", "dead_letters_json", "event_name", "select_entities"]
 

@@ -17,7 +17,6 @@ from bridge.admin.context import JournalContext
 from bridge.admin.fenced_commit import cursors_in_use
 from bridge.admin.progress import ProgressCallback
 from bridge.core.model.rows import EncodedRowKey
-from bridge.envelope.cut_over import CutOver
 from bridge.errors import OperatorError
 from bridge.ops.projection.journal_events import JournalEvents
 from bridge.ops.projection.topics import SubscribedTopics
@@ -26,6 +25,7 @@ from bridge.reconcile.history import History
 from bridge.reconcile.selection import EventFilter
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import shown_key
+from bridge.records.cut_over import CutOver
 
 __all__ = ["JournalCut"]
 

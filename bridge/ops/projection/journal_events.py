@@ -9,11 +9,6 @@ from bridge.admin.context import JournalContext
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import EncodedRowKey, JournalRow
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.inbound import InboundRecord
-from bridge.envelope.outbound import OutboundRecord
-from bridge.envelope.records import RowEncoder, TopicFacts
-from bridge.envelope.topic_names import TopicNames
-from bridge.envelope.user_headers import with_user_headers
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.admin.topic_settings import NO_LIMIT_MS
 from bridge.kafka.record_formats import schema_ids_of
@@ -22,6 +17,11 @@ from bridge.reconcile.history import HistoryCounts
 from bridge.reconcile.index import Index, Origin, RecordEntry
 from bridge.reconcile.journal_rows import event_id_of, id_column
 from bridge.reconcile.resend import RowSpool, key_of
+from bridge.records.encoder import RowEncoder, TopicFacts
+from bridge.records.inbound import InboundRecord
+from bridge.records.outbound import OutboundRecord
+from bridge.records.topic_names import TopicNames
+from bridge.records.user_headers import with_user_headers
 
 __all__ = ["JournalEvents"]
 

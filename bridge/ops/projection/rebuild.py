@@ -19,7 +19,6 @@ from bridge.core.projection.offsets import (
     PartitionKey,
     PartitionOwnership,
 )
-from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.client.brokers import brokers_of
@@ -41,6 +40,7 @@ from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.assemble import journal_traits
 from bridge.projections.worker.ports import PartitionId
 from bridge.reconcile.verdict import IfUnknown
+from bridge.records.subscription import Subscription
 
 __all__ = ["Rebuild", "read_journals"]
 

@@ -10,7 +10,6 @@ from bridge.clock import wall_clock_ms
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import LossCause
-from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, FencedError, OperatorError
 from bridge.journals.registry import open_health
 from bridge.journals.shared.restores.witness import FlushedError
@@ -20,6 +19,7 @@ from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 from bridge.ops.reanchor.reanchorer import Reanchorer
 from bridge.ops.reanchor.report import Difference
+from bridge.records.lost_events import LostEvents
 
 __all__ = ["AutomaticReanchoring"]
 

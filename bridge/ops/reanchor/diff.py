@@ -14,8 +14,6 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import is_rewritten
 from bridge.core.compare.order import is_later
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.records import TopicFacts
 from bridge.journals.ports.verify import RowState
 from bridge.journals.shared.restores.witness import (
     AFTER_FLUSH,
@@ -53,6 +51,8 @@ from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.row_order import RowOrder
 from bridge.reconcile.sources import open_source
 from bridge.reconcile.verdict import EventVerdict, IfUnknown, TopicEvidence, verdict_of
+from bridge.records.cut_over import CutOver
+from bridge.records.encoder import TopicFacts
 
 __all__ = ["TopicDiff", "lost_records"]
 

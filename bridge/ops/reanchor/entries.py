@@ -7,7 +7,6 @@ from typing import Any
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, persistence_id_bytes
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_verify_source
@@ -20,6 +19,7 @@ from bridge.reconcile.loading import CONTENT_COLUMNS, ID_COLUMNS, IndexLoader
 from bridge.reconcile.row_filter import fingerprint, was_discarded
 from bridge.reconcile.row_order import RowOrder
 from bridge.reconcile.tombstones import Tombstones
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["RowEntries", "add_rows_of_unknown_age"]
 

@@ -17,10 +17,6 @@ from bridge.core.model.losses import LossCause
 from bridge.core.model.rows import persistence_id_text
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.reanchoring import require_reanchoring
-from bridge.envelope.cut_over import POLLER_NOTE
-from bridge.envelope.lost_events import LostEvent, given_up_note
-from bridge.envelope.parked_codec import encode_lost, lost_key
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
 from bridge.journals.ports.start import RecordsStart, RelistsRows
 from bridge.journals.registry import open_outbox_state, trigger_numbers_events
@@ -29,6 +25,10 @@ from bridge.ops.reanchor.log_loss import LogLoss, describe_marked_rows, find_log
 from bridge.ops.reanchor.report import Difference, DiffReport
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.verification.run import verify
+from bridge.records.cut_over import POLLER_NOTE
+from bridge.records.encoder import OutboundRecord
+from bridge.records.lost_events import LostEvent, given_up_note
+from bridge.records.parked_codec import encode_lost, lost_key
 from bridge.relay.clean_up_proof import revoke_proofs
 from bridge.relay.take_over import TakeOver
 

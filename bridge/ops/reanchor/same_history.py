@@ -22,8 +22,6 @@ from bridge.core.model.losses import LossCause
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import EncodedRowKey, persistence_id_text
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import ErrorCode, OperatorError
 from bridge.journals.ports.journal import JournalReader
 from bridge.kafka.admin.topics import parked_topic_name
@@ -33,6 +31,8 @@ from bridge.ops.reanchor.seal import seal_of
 from bridge.reconcile.event_facts import numbered_facts, record_facts, with_content
 from bridge.reconcile.sources import open_source
 from bridge.reconcile.topics import TopicRecord, journal_topics, read_records
+from bridge.records.encoder import OutboundRecord
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.factory import process_name
 from bridge.relay.shard.loss_notes import LossNotes
 

@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from bridge.admin.context import JournalContext
 from bridge.admin.start_point import StartPoint
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.journal_rows import rows_from
 from bridge.reconcile.placement import Placement, grown_topics
 from bridge.reconcile.retention import Retention
 from bridge.reconcile.topics import are_topics_known, tag_topics
+from bridge.records.cut_over import CutOver
+from bridge.records.encoder import TopicFacts
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["TopicState", "needs_cut_over", "read_topic_state"]
 

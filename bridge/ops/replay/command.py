@@ -14,9 +14,6 @@ from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import Encoded, EncodedBlock, single_rows
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.lazy_records import LazyRecords
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.envelope.transactions import TransactionRecords
 from bridge.errors import ConfigError, OperatorError, SetupError
 from bridge.kafka.acl.required import replay_transactional_id
 from bridge.kafka.factory import topic_names
@@ -29,6 +26,9 @@ from bridge.reconcile.resend import RowSpool
 from bridge.reconcile.selection import EventFilter
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import shown_key
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.lazy_records import LazyRecords
+from bridge.records.transactions import TransactionRecords
 from bridge.relay.shard_factory import BATCH_BYTES
 
 __all__ = ["Replay"]

@@ -27,9 +27,6 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import Losses
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.lost_events import LostEvents
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, OperatorError
 from bridge.journals.ports.health import (
     Blocker,
@@ -45,6 +42,9 @@ from bridge.kafka.consume.membership import GroupMember
 from bridge.kafka.factory import pause_store, relay_group
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
+from bridge.records.lost_events import LostEvents
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.pause_codec import Pause
 from bridge.relay.position_text import backfills_by_id
 
 __all__ = ["JournalStatus", "collect_status"]

@@ -13,10 +13,10 @@ from bridge.admin.losses import describe_loss, loss_hint, losses_json
 from bridge.admin.text import age, at_least, columns
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
-from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.ops.status.collect import JournalStatus
 from bridge.ops.status.discovery import discovery_json, discovery_lines
+from bridge.records.lost_events import LostEvents
 from bridge.relay.position_text import position_text
 
 __all__ = ["status_json", "status_text"]

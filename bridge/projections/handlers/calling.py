@@ -11,13 +11,13 @@ from typing import Any, Final
 
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
 
-from bridge.envelope.inbound import Event
 from bridge.projections.handlers.hosting import PLAIN_ONLY, HandlerHost
 from bridge.projections.handlers.off_loop import call_plain, in_loop, is_off_loop, stays_in_loop
 from bridge.projections.handlers.signatures import is_async, is_generator, is_kind
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
 from bridge.projections.stores.repeats import RepeatBatchError
+from bridge.records.inbound import Event
 
 __all__ = ["HandlerCaller", "RepeatBatchError", "call_with", "finish", "is_generator"]
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import bridge
 from bridge.drivers.engines import MYSQL_PACKAGES
-from bridge.envelope.inbound import MalformedRecordError
 from bridge.projections.handlers.sessions import flush_location
 from bridge.projections.stores.base import ConflictError, HandlerMisuseError, OutOfOrderError
+from bridge.records.inbound import MalformedRecordError
 
 __all__ = ["cause_of"]
 

@@ -9,7 +9,6 @@ from typing import Any
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge import span_hooks
-from bridge.envelope.inbound import Event
 from bridge.projections.handlers.calling import HandlerCaller, RepeatBatchError
 from bridge.projections.handlers.dispatch import is_plain_dispatcher
 from bridge.projections.handlers.off_loop import in_loop, is_off_loop, off_loop
@@ -18,6 +17,7 @@ from bridge.projections.handlers.signatures import is_async
 from bridge.projections.handlers.time_limit import CallTimer, HandlerTimeoutError
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import GuardedStore
+from bridge.records.inbound import Event
 
 __all__ = ["BatchInterruptedError", "Deliverer", "HandlerFailedError"]
 

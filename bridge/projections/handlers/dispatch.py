@@ -13,7 +13,6 @@ from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection
 from typing_extensions import is_typeddict  # unlike typing's, it also knows its own TypedDict
 
-from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError, shortened
 from bridge.projections.handlers.calling import call_with, finish
 from bridge.projections.handlers.off_loop import call_plain
@@ -32,6 +31,7 @@ from bridge.projections.handlers.signatures import (
 )
 from bridge.projections.handlers.threads import call_on_thread
 from bridge.projections.stores.base import HandlerMisuseError
+from bridge.records.inbound import Event
 from bridge.writer.aliases import fields_of, nodes_of
 from bridge.writer.events import Event as WriterEvent
 from bridge.writer.events import is_model_class

@@ -12,7 +12,7 @@ from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
 from sqlalchemy.orm import Session
 
-from bridge.envelope.inbound import Event
+from bridge.records.inbound import Event
 
 __all__ = [
     "defined_at",

@@ -5,9 +5,9 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Final, Self
 
-from bridge.envelope.inbound import Event
 from bridge.projections.handlers.off_loop import is_off_loop
 from bridge.projections.stores.base import HandlerMisuseError
+from bridge.records.inbound import Event
 
 __all__ = ["NOT_GIVEN", "CallTimer", "HandlerTimeoutError", "slow_s"]
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple, Protocol
 
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
-from bridge.envelope.inbound import Event
+from bridge.records.inbound import Event
 
 __all__ = [
     "DeadLetter",

@@ -30,7 +30,6 @@ from bridge.core.projection.offsets import (
     StoredOffset,
     eviction_offset,
 )
-from bridge.envelope.inbound import Event
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.replays import ResetPlan, plan_reset, without_replays
 from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, row_key
@@ -51,6 +50,7 @@ from bridge.projections.stores.control import (
     WaitingEntity,
     entity_of,
 )
+from bridge.records.inbound import Event
 
 __all__ = ["MemoryStore"]
 

@@ -19,7 +19,6 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.digests import UNKNOWN
 from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey, StoredOffset
-from bridge.envelope.inbound import Event
 from bridge.migrations.read_models import columns_of_format_6
 from bridge.projections.replays import REPLAY_PREFIX, plan_reset, without_replays
 from bridge.projections.row_ids import OUTBOX_MARKS, has_reached, row_key
@@ -50,6 +49,7 @@ from bridge.projections.stores.sql_history import REPLAYED_KEY, SqlHistory
 from bridge.projections.stores.table_record import TableRecord
 from bridge.projections.stores.tables import matching
 from bridge.projections.stores.writes import Writes
+from bridge.records.inbound import Event
 
 __all__ = ["RESET_WAIT_S", "SqlControl"]
 

@@ -9,9 +9,6 @@ from bridge.clock import wall_clock_ms
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import BatchSizer
-from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.inbound import Event, InboundRecord
-from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.logs import get_logger
 from bridge.projections.handlers.delivery import (
@@ -41,6 +38,9 @@ from bridge.projections.worker.batches import (
 from bridge.projections.worker.failures import Failure, FailurePolicy, Retries, now_s
 from bridge.projections.worker.ports import PartitionId, WorkerObserver
 from bridge.projections.worker.turn_waits import TurnWaiter
+from bridge.records.formats.decoder import PayloadDecoder
+from bridge.records.inbound import Event, InboundRecord
+from bridge.records.subscription import Subscription
 
 __all__ = ["Applier"]
 

@@ -4,9 +4,6 @@ from collections.abc import Sequence
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.subscription import JournalTraits, Subscription
-from bridge.envelope.user_headers import header_name
 from bridge.errors import ConfigError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.admin.log_ranges import LogRangeReader
@@ -25,6 +22,9 @@ from bridge.projections.worker.ports import WorkerObserver
 from bridge.projections.worker.store_checks import StoreChecks
 from bridge.projections.worker.succession import PredecessorBarrier
 from bridge.projections.worker.switch_barrier import SwitchBarrier
+from bridge.records.cut_over import CutOver
+from bridge.records.subscription import JournalTraits, Subscription
+from bridge.records.user_headers import header_name
 
 __all__ = ["assemble_worker", "journal_traits", "subscription_of"]
 

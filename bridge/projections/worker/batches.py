@@ -17,11 +17,6 @@ from bridge.core.projection.offsets import (
     PartitionOwnership,
     ReplayRule,
 )
-from bridge.envelope.cut_over import is_connector_record
-from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
-from bridge.envelope.json_null import is_json_null
-from bridge.envelope.subscription import Subscription
 from bridge.errors import OperatorError
 from bridge.logs import get_logger
 from bridge.projections.hints import command
@@ -30,6 +25,11 @@ from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import OutOfOrderError
 from bridge.projections.worker.ports import WorkerObserver
 from bridge.projections.worker.succession import Succession
+from bridge.records.cut_over import is_connector_record
+from bridge.records.formats.decoder import PayloadDecoder
+from bridge.records.inbound import Event, InboundRecord, MalformedRecordError, decode
+from bridge.records.json_null import is_json_null
+from bridge.records.subscription import Subscription
 
 __all__ = ["BatchBuilder", "BatchItem", "EventBatch", "Refusal", "index_of", "log_fields"]
 

@@ -11,8 +11,6 @@ from bridge.clock import wall_clock_ms
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionKey, PartitionOwnership
 from bridge.core.projection.pacing import RetryPolicy
-from bridge.envelope.inbound import InboundRecord, MalformedRecordError
-from bridge.envelope.user_headers import own_headers
 from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
 from bridge.logs import get_logger
 from bridge.projections.handlers.calling import HandlerCaller
@@ -24,6 +22,8 @@ from bridge.projections.stores.base import FormerOwnerError, is_conflict, is_out
 from bridge.projections.stores.control import PartitionFailure
 from bridge.projections.worker.batches import BatchItem, log_fields
 from bridge.projections.worker.blocked import KEEPS_FAILING, BlockedError, blocked_error
+from bridge.records.inbound import InboundRecord, MalformedRecordError
+from bridge.records.user_headers import own_headers
 
 __all__ = ["Failure", "FailurePolicy", "Retries", "now_s"]
 

@@ -8,12 +8,12 @@ from typing import Final
 
 from bridge.core.projection.merge import Lane, WaitingRecord
 from bridge.core.projection.offsets import PartitionOwnership
-from bridge.envelope.headers import LATE_HEADER, TRANSACTION_HEADER
-from bridge.envelope.inbound import InboundRecord, tags_of
-from bridge.envelope.subscription import Subscription
-from bridge.envelope.transactions import transaction_of
-from bridge.envelope.user_headers import own_headers
 from bridge.projections.worker.ports import PartitionId
+from bridge.records.headers import LATE_HEADER, TRANSACTION_HEADER
+from bridge.records.inbound import InboundRecord, tags_of
+from bridge.records.subscription import Subscription
+from bridge.records.transactions import transaction_of
+from bridge.records.user_headers import own_headers
 
 __all__ = ["RecordInbox"]
 

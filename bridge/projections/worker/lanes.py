@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.subscription import Subscription
 from bridge.projections.worker.ports import PartitionId
+from bridge.records.subscription import Subscription
 
 __all__ = ["LaneFinder"]
 

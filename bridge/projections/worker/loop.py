@@ -11,8 +11,6 @@ from bridge import span_hooks
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.projection.offsets import PartitionOwnership
-from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
@@ -32,6 +30,8 @@ from bridge.projections.worker.ports import Consumer, PartitionId, TopicAdmin, W
 from bridge.projections.worker.store_checks import StoreChecks
 from bridge.projections.worker.succession import PredecessorBarrier
 from bridge.projections.worker.switch_barrier import SwitchBarrier
+from bridge.records.formats.decoder import PayloadDecoder
+from bridge.records.subscription import Subscription
 
 __all__ = ["Worker", "require_same_tags"]
 

@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.inbound import Event, InboundRecord
 from bridge.errors import BridgeError
 from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.consume.group_consumer import RebalanceListener
+from bridge.records.inbound import Event, InboundRecord
 
 __all__ = ["Consumer", "LogInspector", "PartitionId", "TopicAdmin", "WorkerObserver"]
 

@@ -11,14 +11,14 @@ from time import monotonic
 from typing import Final
 
 from bridge.core.projection.offsets import DEDUPE_WINDOW_OFFSETS, IncomingEvent, PartitionKey
-from bridge.envelope.inbound import Event, InboundRecord
-from bridge.envelope.subscription import Subscription
 from bridge.projections.rebuild_mark import JOURNAL_PREFIX
 from bridge.projections.replays import Replays, replays_of_other
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import entity_of
 from bridge.projections.stores.sql_control import SqlControl
 from bridge.projections.worker.ports import PartitionId
+from bridge.records.inbound import Event, InboundRecord
+from bridge.records.subscription import Subscription
 
 __all__ = ["PredecessorBarrier", "Succession"]
 

@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.partition_history import PartitionHistory
-from bridge.envelope.inbound import InboundRecord
 from bridge.errors import OperatorError
 from bridge.logs import get_logger
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker.ports import PartitionId
+from bridge.records.inbound import InboundRecord
 
 __all__ = ["SwitchBarrier"]
 

@@ -10,14 +10,14 @@ from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.core.model.partitioners import KeyHash, java_hash
 from bridge.core.model.rows import persistence_id_text
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import TopicFacts
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.reconcile.placement import grown_topics
 from bridge.reconcile.sources import open_current_source, open_source
 from bridge.reconcile.verification.report import FindingKind
+from bridge.records.cut_over import CutOver
+from bridge.records.encoder import TopicFacts
+from bridge.records.parked_codec import ParkedLedger
 from bridge.retry import attempts
 
 __all__ = ["CapturedOffsets", "capture_offsets", "open_at_capture"]

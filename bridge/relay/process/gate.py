@@ -13,7 +13,6 @@ from typing import Final
 
 from bridge.clock import wall_clock_ms
 from bridge.config import Config
-from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ErrorCode, FencedError, PausedError
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.client.lifecycle import in_background
@@ -21,6 +20,7 @@ from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import pause_store, relay_group
 from bridge.kafka.state.pauses import KafkaPauses
 from bridge.logs import get_logger
+from bridge.records.pause_codec import Pause
 from bridge.relay.factory import require_no_running_relays
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.process.takeover_check import TakeoverCheck

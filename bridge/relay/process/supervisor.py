@@ -9,7 +9,6 @@ from bridge.config import Config
 from bridge.config.problems import UrlFileError
 from bridge.core.model.backoff import Backoff
 from bridge.drivers.failures import mark_reached
-from bridge.envelope.pause_codec import Pause
 from bridge.errors import (
     BridgeError,
     ConfigError,
@@ -23,6 +22,7 @@ from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.deadline import restore_waits, shorten_waits
 from bridge.kafka.factory import kafka_settings
 from bridge.logs import get_logger
+from bridge.records.pause_codec import Pause
 from bridge.relay.factory import process_name, slot_holder
 from bridge.relay.hints import complete_hint
 from bridge.relay.process.cut_off_watch import CutOffWatch

@@ -15,7 +15,6 @@ from bridge.core.model.positions import (
     WindowPosition,
 )
 from bridge.core.relay.resharding import unfinished
-from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_health, open_installer
@@ -25,6 +24,7 @@ from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import cursor_store, routing_of
 from bridge.kafka.state.cursors import StableCursorStore
+from bridge.records.routing import require_same_routing
 
 __all__ = ["TakeoverCheck", "confirmed_mismatch", "installation_problem"]
 

@@ -30,12 +30,12 @@ from bridge.core.relay.effects import (
 )
 from bridge.core.relay.machine import Phase, RelayMachine
 from bridge.drivers.failures import DeadlockError
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError, shortened
 from bridge.journals.shared.restores.witness import NO_TIMELINE
 from bridge.kafka.acl.errors import is_acl_missing_at_start
 from bridge.logs import get_logger
 from bridge.logs.losses import recording_losses, report_loss
+from bridge.records.encoder import OutboundRecord
 from bridge.relay.outages import OutageClassifier
 from bridge.relay.position_text import position_text
 from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport

@@ -1,7 +1,6 @@
 """Creates and validates the relay's internal topics, before the first producer is opened."""
 
 from bridge.config import Config
-from bridge.envelope.records import TopicFacts
 from bridge.errors import SetupError
 from bridge.kafka.admin.topics import (
     KafkaTopics,
@@ -10,6 +9,7 @@ from bridge.kafka.admin.topics import (
     heads_topic_name,
     parked_topic_name,
 )
+from bridge.records.encoder import TopicFacts
 
 __all__ = ["ensure_heads_topic", "ensure_internal_topics"]
 

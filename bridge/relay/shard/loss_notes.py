@@ -4,10 +4,10 @@ import threading
 from collections.abc import Sequence
 
 from bridge.core.model.losses import LossCause
-from bridge.envelope.lost_events import given_up_note
-from bridge.envelope.parked_codec import note_key
-from bridge.envelope.records import SEND_TIME, OutboundRecord
 from bridge.kafka.client.offsets import PartitionId
+from bridge.records.encoder import SEND_TIME, OutboundRecord
+from bridge.records.lost_events import given_up_note
+from bridge.records.parked_codec import note_key
 
 __all__ = ["LossNotes"]
 

@@ -8,8 +8,8 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity, ParkingKey
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Failed
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError
+from bridge.records.encoder import OutboundRecord
 
 __all__ = ["CommitReport", "InstanceReport", "ShardObserver", "ShardReport"]
 

@@ -9,8 +9,8 @@ from bridge.core.model.rows import JournalRow, Original, UnreadableRow, original
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow
 from bridge.core.relay.effects import ReadParked
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError
+from bridge.records.encoder import OutboundRecord
 from bridge.relay.shard.ports import EventCopies
 
 __all__ = ["copied_page", "with_originals", "within_shard"]

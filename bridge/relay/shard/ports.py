@@ -11,13 +11,13 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import Encoded, EncodedRow
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.headers import Header
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
 from bridge.kafka.produce.transactional import OffsetCheck
+from bridge.records.encoder import OutboundRecord
+from bridge.records.headers import Header
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = [
     "CursorStore",

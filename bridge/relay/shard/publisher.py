@@ -21,12 +21,12 @@ from bridge.core.relay.effects import (
     Verdict,
 )
 from bridge.core.relay.missing_markers import TransactionId
-from bridge.envelope.headers import Header
-from bridge.envelope.published_heads import HeadRecords
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import resumed_header
 from bridge.errors import BridgeError, FencedError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
+from bridge.records.encoder import OutboundRecord
+from bridge.records.headers import Header
+from bridge.records.published_heads import HeadRecords
+from bridge.records.transactions import resumed_header
 from bridge.relay.shard.loss_notes import LossNotes
 from bridge.relay.shard.ports import CursorStore, Ownership, Publisher, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime

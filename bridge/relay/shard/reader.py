@@ -25,14 +25,14 @@ from bridge.core.relay.effects import (
     Verdict,
     WitnessRenewed,
 )
-from bridge.envelope.dead_letters import ParkingRecords
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.journals.ports.journal import JournalReader, LivePage
 from bridge.journals.shared.restores.last_events import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
+from bridge.records.dead_letters import ParkingRecords
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.routing import require_same_routing
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.idle_reads import IdleReads
 from bridge.relay.shard.parked_copies import copied_page, with_originals, within_shard

@@ -5,8 +5,6 @@ from dataclasses import replace
 from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.records import TopicFacts
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, SetupError
 from bridge.kafka.admin.topic_identity import TopicLister, require_empty_topics, require_same_topic
 from bridge.kafka.admin.topic_requirements import (
@@ -14,6 +12,8 @@ from bridge.kafka.admin.topic_requirements import (
     require_not_compacted,
     uneven_partitions,
 )
+from bridge.records.encoder import TopicFacts
+from bridge.records.topic_names import TopicNames
 
 __all__ = ["TagTopicAdmin", "TopicCatalog"]
 

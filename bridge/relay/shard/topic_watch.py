@@ -4,9 +4,9 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from bridge.core.relay.effects import CheckTopics
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
+from bridge.records.encoder import TopicFacts
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.shard.runtime import Inbox, Runtime
 
 __all__ = ["TopicObservation", "TopicWatch"]

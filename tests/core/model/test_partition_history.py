@@ -5,7 +5,7 @@ from dataclasses import replace
 from bridge.core.model.cursor import TopicIdentity, furthest_behind
 from bridge.core.model.partition_history import PartitionHistory, switched
 from bridge.core.relay.reanchoring import begin_reanchoring
-from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
+from bridge.records.cursor_codec import decode_cursor, encode_cursor
 from tests.core.relay.harness import committed
 
 _TWO = TopicIdentity("t", "id", 2)

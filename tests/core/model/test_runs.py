@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from bridge.core.model import runs
 from bridge.core.model.parking import ParkedEntity
-from bridge.envelope.parked_codec import ParkedLedger, encode_entity, entity_entries
-from bridge.envelope.parked_resharding import copies_for_shard, tombstones_for_moved
+from bridge.records.parked_codec import ParkedLedger, encode_entity, entity_entries
+from bridge.records.parked_resharding import copies_for_shard, tombstones_for_moved
 
 
 def _numbers(entity):

@@ -5,7 +5,7 @@ import pytest
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.effects import ParkedRead
-from bridge.envelope.topic_names import TopicNames
+from bridge.records.topic_names import TopicNames
 from tests.core.relay.harness import TOPIC, Harness, at, page, row
 
 _SHARED = ("Vendor", "Supplier")

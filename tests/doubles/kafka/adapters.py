@@ -8,17 +8,17 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.model.rows import persistence_id_text
 from bridge.core.relay.effects import Failed
-from bridge.envelope.cursor_codec import decode_cursor
-from bridge.envelope.headers import Header
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.published_heads import decode_head
-from bridge.envelope.records import OutboundRecord, TopicFacts
-from bridge.envelope.topic_names import collision_key
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.triage import triage
 from bridge.kafka.produce.transactional import OffsetCheck
+from bridge.records.cursor_codec import decode_cursor
+from bridge.records.encoder import OutboundRecord, TopicFacts
+from bridge.records.headers import Header
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.published_heads import decode_head
+from bridge.records.topic_names import collision_key
 from tests.doubles.kafka.broker import BrokerError, MemoryBroker, ProducerSession
 
 __all__ = [

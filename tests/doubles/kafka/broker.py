@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from threading import RLock
 
-from bridge.envelope.headers import Header
-from bridge.envelope.records import OutboundRecord, TopicFacts, exact_size
+from bridge.records.encoder import OutboundRecord, TopicFacts, exact_size
+from bridge.records.headers import Header
 
 __all__ = [
     "BrokerError",

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Mapping
 
-from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, RecordFilter, WrittenRecord
+from bridge.records.encoder import OutboundRecord
 from tests.doubles.kafka.adapters import translated_errors
 from tests.doubles.kafka.broker import MemoryBroker, StoredRecord
 

@@ -7,9 +7,9 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from bridge.envelope.topic_names import escape_tag
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.layouts import LAYOUTS
+from bridge.records.topic_names import escape_tag
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.integration.libraries.tables import TABLES
 from tests.journals.postgres.subject import PostgresSubject

@@ -12,12 +12,12 @@ from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits,
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.parking import ParkedEntity, ParkingChange
 from bridge.core.model.rows import UnreadableRow
-from bridge.envelope.dead_letters import ParkingRecords
-from bridge.envelope.records import RowEncoder
-from bridge.envelope.topic_names import TopicNames
 from bridge.journals.shared.rows.mapper import RowMapper
 from bridge.journals.shared.rows.page_builder import Content, take_page
 from bridge.layouts import BRIDGE, THIRD_PARTY_LAYOUTS, TagColumn
+from bridge.records.dead_letters import ParkingRecords
+from bridge.records.encoder import RowEncoder
+from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from tests.doubles.kafka.adapters import MemoryTopics
 from tests.doubles.kafka.broker import MemoryBroker

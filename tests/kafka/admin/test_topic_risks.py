@@ -6,7 +6,7 @@ import pytest
 
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.topic_requirements import RiskLog, topic_risks
-from tests.envelope.rows import facts
+from tests.records.rows import facts
 
 _SOUND = replace(facts("shop.red"), replicas=3, min_in_sync=2)
 

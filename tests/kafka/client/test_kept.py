@@ -7,7 +7,6 @@ from contextlib import closing
 
 import pytest
 
-from bridge.envelope.cursor_codec import encode_cursor
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import lifecycle, offsets
@@ -15,6 +14,7 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.state import state_partition
 from bridge.kafka.state.cursors import KafkaCursorStore
+from bridge.records.cursor_codec import encode_cursor
 from tests.contracts.publisher import BATCH_BYTES, a_cursor
 from tests.integration.administration import Administrator
 from tests.integration.proxy import Proxy

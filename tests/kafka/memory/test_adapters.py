@@ -8,10 +8,10 @@ import pytest
 
 from bridge.core.model.published_head import PublishedHead
 from bridge.core.relay.effects import Verdict
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.published_heads import HeadRecords, encode_head
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord
+from bridge.records.published_heads import HeadRecords, encode_head
 from bridge.relay.shard.topic_catalog import TagTopicAdmin
 from tests.contracts.heads import HeadsContract, HeadsSubject
 from tests.contracts.parked_store import ParkedStoreContract

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce import publisher as module
 from bridge.kafka.produce.publisher import SETTLED_S, KafkaPublisher
+from bridge.records.encoder import OutboundRecord
 from tests.kafka.test_contract import RealSubject
 from tests.services import KafkaBroker
 from tests.waiting import wait_until

@@ -3,12 +3,12 @@
 import pytest
 
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.records import OutboundRecord
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.records.encoder import OutboundRecord
 from tests.services import KafkaFactory
 from tests.waiting import wait_until
 

@@ -11,7 +11,6 @@ import pytest
 from confluent_kafka import Producer
 
 from bridge.core.model.published_head import PublishedHead
-from bridge.envelope.published_heads import HeadRecords, encode_head
 from bridge.errors import OperatorError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TopicDefaults
@@ -19,6 +18,7 @@ from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.heads import CachedOffset, HeadsCache, KafkaHeads
+from bridge.records.published_heads import HeadRecords, encode_head
 from tests.contracts.heads import HeadsContract, HeadsSubject
 from tests.hostile.consumer import TopicReader
 from tests.integration.administration import Administrator

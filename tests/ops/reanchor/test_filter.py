@@ -12,10 +12,6 @@ from hypothesis import strategies as st
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
-from bridge.envelope.digest import row_digests
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord, RowEncoder
-from bridge.envelope.topic_names import TopicNames
 from bridge.journals.shared.verify.digests import record_content
 from bridge.ops.reanchor.diff import lost_records
 from bridge.ops.reanchor.report import Difference, DiffReport
@@ -29,7 +25,11 @@ from bridge.reconcile.loading import add_topic_records
 from bridge.reconcile.matchers.number import mark_taken, match_by_number
 from bridge.reconcile.row_filter import UnpublishedFilter
 from bridge.reconcile.topics import TopicRecord
-from tests.envelope.rows import facts, row
+from bridge.records.digest import row_digests
+from bridge.records.encoder import OutboundRecord, RowEncoder
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_names import TopicNames
+from tests.records.rows import facts, row
 
 _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
 _TOPICS = {name: facts(name) for name in ("shop.a", "shop.b")}

@@ -6,8 +6,8 @@ from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import Page
 from bridge.journals.ports.journal import JournalReader
 from bridge.reconcile.journal_rows import all_pages
-from tests.envelope.rows import row
 from tests.logs.capture import capture_logs
+from tests.records.rows import row
 
 
 class _Stalling:

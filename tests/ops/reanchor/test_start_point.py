@@ -11,20 +11,20 @@ import pytest
 from bridge.admin.context import JournalContext
 from bridge.admin.start_point import StartPoint, find_start_point
 from bridge.core.model.cursor import Cursor, TopicIdentity
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
 from bridge.kafka.client.brokers import Brokers
 from bridge.ops.reanchor.diff import TopicDiff
 from bridge.ops.reanchor.report import Difference
 from bridge.reconcile import loading
 from bridge.reconcile.topics import TopicRecord
+from bridge.records.encoder import TopicFacts
+from bridge.records.parked_codec import ParkedLedger
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
-from tests.envelope.rows import facts
 from tests.journals.sqlite.subject import ACTOR_TS
 from tests.journals.sqlite.test_outbox import OutboxFile
 from tests.ops.reanchor.test_purge_checkpoints import configured
+from tests.records.rows import facts
 
 _TOPIC = f"{APP}.a"
 

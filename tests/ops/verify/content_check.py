@@ -4,11 +4,11 @@ from collections.abc import Iterable
 
 from bridge.core.model.limits import STAND_IN_PREFIX, EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.envelope.headers import HeaderFactory, ReservedHeaderError
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.verify.digests import record_content
 from bridge.reconcile.index import RecordEntry, RowEntry
 from bridge.reconcile.verification.differences import differing_parts
+from bridge.records.headers import HeaderFactory, ReservedHeaderError
 
 __all__ = ["MAX_PAYLOAD", "require_same_content"]
 

@@ -4,13 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.verify import RowState
 from bridge.reconcile.index import Index, RecordEntry, RowEntry
 from bridge.reconcile.verification.captured_offsets import CapturedOffsets
 from bridge.reconcile.verification.comparison import Comparison
 from bridge.reconcile.verification.differences import differing_parts
 from bridge.reconcile.verification.report import FindingKind, Report
+from bridge.records.parked_codec import ParkedLedger
 
 EXPECTED, PENDING, BEFORE = RowState.EXPECTED, RowState.PENDING, RowState.BEFORE_START
 _NO_DELETIONS = SimpleNamespace(purged=lambda *_, **__: (), kept_from=lambda _: ())

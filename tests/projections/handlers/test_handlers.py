@@ -18,8 +18,6 @@ from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.rows import JournalRow
 from bridge.core.projection.offsets import PartitionKey
-from bridge.envelope.inbound import InboundRecord
-from bridge.envelope.records import RowEncoder, TopicFacts, mark_late
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.kafka.factory import topic_names
 from bridge.projections import Event, MemoryStore, Projection, SqlStore
@@ -27,6 +25,8 @@ from bridge.projections.running import run_in_background
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.assemble import subscription_of
+from bridge.records.encoder import RowEncoder, TopicFacts, mark_late
+from bridge.records.inbound import InboundRecord
 from tests.projections.stores.databases import (
     DATABASES,
     POSTGRES,

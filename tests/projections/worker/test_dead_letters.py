@@ -10,8 +10,6 @@ from sqlalchemy import text
 from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import EntityKey, PartitionKey
-from bridge.envelope.inbound import InboundRecord
-from bridge.envelope.records import RowEncoder
 from bridge.errors import ConfigError, OperatorError
 from bridge.kafka.factory import topic_names
 from bridge.projections import MemoryStore, Projection, SqlStore
@@ -21,7 +19,9 @@ from bridge.projections.stores.control import PartitionStart
 from bridge.projections.worker.applier import Applier
 from bridge.projections.worker.assemble import subscription_of
 from bridge.projections.worker.loop import require_same_tags
-from tests.envelope.rows import facts, row
+from bridge.records.encoder import RowEncoder
+from bridge.records.inbound import InboundRecord
+from tests.records.rows import facts, row
 
 _JOURNALS = {"orders": {"url": "sqlite:///journal.db", "layout": "bridge"}}
 _CONFIG = Config.model_validate(

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.envelope.subscription import Subscription
-from bridge.envelope.topic_names import TopicNames
 from bridge.kafka.consume.lane_assignor import LaneAssignor
 from bridge.projections.worker.lanes import LaneFinder
+from bridge.records.subscription import Subscription
+from bridge.records.topic_names import TopicNames
 
 
 def _lanes(counts):

@@ -5,14 +5,14 @@ import asyncio
 import pytest
 
 from bridge.core.projection.offsets import EntityKey, PartitionKey
-from bridge.envelope.inbound import InboundRecord
-from bridge.envelope.subscription import Subscription
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
 from bridge.projections import MemoryStore, Projection, SqlStore
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.base import opened
 from bridge.projections.worker.applier import Applier
+from bridge.records.inbound import InboundRecord
+from bridge.records.subscription import Subscription
+from bridge.records.topic_names import TopicNames
 
 _NAMES = TopicNames(app="shop", journal="orders", template="{tag}")
 _OLD, _NEW = [(0, "old-0"), (1, "old-1")], [(0, "new-0"), (1, "new-1"), (2, "new-2")]

@@ -8,12 +8,12 @@ import pytest
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.partition_history import switched
 from bridge.core.projection.offsets import PartitionKey
-from bridge.envelope.inbound import InboundRecord
 from bridge.errors import OperatorError
 from bridge.kafka.acl.errors import AclError
 from bridge.projections import Projection
 from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.worker.switch_barrier import SwitchBarrier
+from bridge.records.inbound import InboundRecord
 from tests.core.relay.harness import committed
 
 _TWO, _GROWN = TopicIdentity("t", "id", 2), TopicIdentity("t", "id", 4)

@@ -13,12 +13,12 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import EntityKey, PartitionKey
-from bridge.envelope.inbound import decode
 from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.projections import MemoryStore, OutageError, Projection, SqlStore
 from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.repairs import Repairs
 from bridge.projections.stores.base import ConflictError, opened
+from bridge.records.inbound import decode
 from tests.contracts.store_control import START, TAGS
 from tests.logs.capture import capture_logs
 from tests.projections.handlers.test_handlers import (

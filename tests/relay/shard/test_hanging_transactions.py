@@ -5,8 +5,8 @@ from typing import cast
 
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.sharding import Shard
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
+from bridge.records.encoder import OutboundRecord
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime

@@ -1,8 +1,8 @@
 """A note of left-out rows reaches the parked topic, whichever transactions fail."""
 
 from bridge.core.model.losses import LossCause
-from bridge.envelope.lost_events import noted_losses
-from bridge.envelope.parked_codec import ParkedLedger
+from bridge.records.lost_events import noted_losses
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.shard.loss_notes import LossNotes
 
 

@@ -3,8 +3,8 @@
 from bridge.core.model.rows import JournalRow, UnreadableRow, original_of
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import single_rows
-from bridge.envelope.records import RowEncoder, TopicFacts
-from bridge.envelope.topic_names import TopicNames
+from bridge.records.encoder import RowEncoder, TopicFacts
+from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.parked_copies import with_originals, within_shard
 
 _TOPICS = {"t": TopicFacts("t", "id", 2, 10_000, -1, 2**63 - 1, 2**63 - 1, append_time=False)}

@@ -10,7 +10,7 @@ from bridge.errors import UnavailableError
 from bridge.relay.shard import reader_thread
 from bridge.relay.shard.prefetching_journal import PrefetchingJournal
 from bridge.relay.shard.runtime import ThreadRuntime
-from tests.envelope.rows import row
+from tests.records.rows import row
 from tests.waiting import wait_until
 
 

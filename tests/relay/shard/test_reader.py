@@ -23,11 +23,11 @@ from bridge.core.relay.effects import (
     TopicsPending,
     Verdict,
 )
-from bridge.envelope.dead_letters import ParkingRecords
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.journal import JournalReader
+from bridge.records.dead_letters import ParkingRecords
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.parked_codec import ParkedLedger
+from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import ParkedStore, StateReaders
 from bridge.relay.shard.reader import ShardOutput, ShardReader

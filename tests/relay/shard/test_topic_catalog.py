@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
+from bridge.records.topic_names import TopicNames
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from tests.doubles.kafka.adapters import MemoryTopics
 from tests.doubles.kafka.broker import MemoryBroker

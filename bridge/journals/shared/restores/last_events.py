@@ -8,10 +8,10 @@ from bridge.core.model.restore_digests import sign_of_restore
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Attached
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restores.witness import mismatch
 from bridge.journals.shared.trigger.purged_keys import PurgedKey
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["require_last_events"]
 

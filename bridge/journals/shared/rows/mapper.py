@@ -17,11 +17,11 @@ import simplejson
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
-from bridge.envelope.formats.exact_json import JsonNumber
 from bridge.errors import shortened
 from bridge.journals.shared.rows.raw import SORT_KEY, RawFields, RawRow, fields_of, key_of
 from bridge.layouts import Layout, TagColumn, TagFormat, reference
 from bridge.layouts.references import PLACED_PREFIX, member_at
+from bridge.records.formats.exact_json import JsonNumber
 
 __all__ = [
     "BAD_VALUE",

@@ -11,10 +11,10 @@ from hashlib import sha256
 from typing import NamedTuple
 from zlib import crc32
 
-from bridge.envelope.digest import stored_digests
-from bridge.envelope.headers import DEFAULT_EVENT_TYPE
 from bridge.layouts import Layout
 from bridge.layouts.zones import offset_ms
+from bridge.records.digest import stored_digests
+from bridge.records.headers import DEFAULT_EVENT_TYPE
 
 __all__ = [
     "MAX_TEXT_BYTES",

@@ -16,12 +16,12 @@ from aiokafka import codec
 from aiokafka.record.util import calc_crc32c
 
 from bridge.clock import wall_clock_ms
-from bridge.envelope.lazy_records import LazyRecords
-from bridge.envelope.outbound import OutboundRecord
-from bridge.envelope.record_bytes import VARINTS, SmallKeyCache, record_fields, varint, with_header
-from bridge.envelope.records import SEND_TIME
-from bridge.envelope.transactions import TransactionRecords
 from bridge.kafka.client.offsets import PartitionId
+from bridge.records.encoder import SEND_TIME
+from bridge.records.lazy_records import LazyRecords
+from bridge.records.outbound import OutboundRecord
+from bridge.records.record_bytes import VARINTS, SmallKeyCache, record_fields, varint, with_header
+from bridge.records.transactions import TransactionRecords
 
 __all__ = ["PendingRecords", "RecordBatch", "compression_of"]
 

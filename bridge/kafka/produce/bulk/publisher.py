@@ -10,7 +10,6 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException
 
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
 from bridge.kafka.client.errors import to_bridge_error, to_failure
@@ -21,6 +20,7 @@ from bridge.kafka.produce.bulk.connections import RotatingLoop
 from bridge.kafka.produce.bulk.producer import TransactionalProducer
 from bridge.kafka.produce.diagnostics import METADATA_TIMEOUT_S, undelivered_error
 from bridge.kafka.produce.transactional import OffsetCheck, TransactionalPublisher
+from bridge.records.encoder import OutboundRecord
 
 __all__ = ["BulkPublisher"]
 

@@ -8,8 +8,6 @@ from bridge.core.compare.answer import Answer
 from bridge.core.compare.identity import RecordFacts, is_same_event
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.envelope.cut_over import CutOver
-from bridge.envelope.parked_codec import ParkedLedger
 from bridge.kafka.client.offsets import PartitionId
 from bridge.ops.cut_over.connector.evidence import (
     ConnectorEvidence,
@@ -27,6 +25,8 @@ from bridge.reconcile.index import Pairing, RecordEntry, RowEntry
 from bridge.reconcile.journal_rows import id_column
 from bridge.reconcile.later_records import read_journal_records
 from bridge.reconcile.matchers.content import IS_FOREIGN
+from bridge.records.cut_over import CutOver
+from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["ConnectorPlan", "connector_record"]
 

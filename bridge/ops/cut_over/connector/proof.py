@@ -9,7 +9,6 @@ from bridge.adopt.remedy import Sample, find_remedy
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.envelope.records import TopicFacts
 from bridge.errors import UnavailableError
 from bridge.kafka.record_formats import schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
@@ -28,6 +27,7 @@ from bridge.reconcile.journal_rows import event_id_of, id_column, rows_from
 from bridge.reconcile.matchers.content import IS_FOREIGN
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.topics import read_messages
+from bridge.records.encoder import TopicFacts
 
 __all__ = ["Proof"]
 

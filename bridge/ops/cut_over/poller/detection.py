@@ -4,10 +4,10 @@ from collections.abc import Collection, Mapping
 
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
-from bridge.envelope.cut_over import POLLER_NOTE, CutOver, is_connector_record
 from bridge.kafka.consume.tail import last_records
 from bridge.reconcile.journal_rows import rows_from
 from bridge.reconcile.topics import journal_topics
+from bridge.records.cut_over import POLLER_NOTE, CutOver, is_connector_record
 
 __all__ = ["is_from_poller", "named_topics"]
 

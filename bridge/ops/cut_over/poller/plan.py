@@ -8,8 +8,6 @@ from dataclasses import replace
 from bridge.admin.context import JournalContext
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
-from bridge.envelope.parked_codec import ParkedLedger
-from bridge.envelope.records import TopicFacts
 from bridge.journals.registry import open_outbox_table
 from bridge.kafka.canonical_content import is_trace_header
 from bridge.kafka.consume.ranges import OffsetRanges
@@ -24,6 +22,8 @@ from bridge.reconcile.journal_rows import id_column
 from bridge.reconcile.matchers.content import IS_FOREIGN, add_messages, match_by_content
 from bridge.reconcile.placement import Placement
 from bridge.reconcile.topics import read_messages
+from bridge.records.encoder import TopicFacts
+from bridge.records.parked_codec import ParkedLedger
 from bridge.relay.take_over import TakeOver
 
 __all__ = ["PollerPlan", "SecondPollerPlan"]

@@ -8,13 +8,13 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from bridge.core.relay.batching import BatchStep, EncodedRow, single_rows
-from bridge.envelope.headers import LATE_HEADER
-from bridge.envelope.records import OutboundRecord, with_records
-from bridge.envelope.transactions import sequence_of
 from bridge.errors import UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
 from bridge.logs import get_logger
+from bridge.records.encoder import OutboundRecord, with_records
+from bridge.records.headers import LATE_HEADER
+from bridge.records.transactions import sequence_of
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.transactions.scans import PartitionScanner

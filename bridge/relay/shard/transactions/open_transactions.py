@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import source_of, transaction_of
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
+from bridge.records.encoder import OutboundRecord
+from bridge.records.transactions import source_of, transaction_of
 from bridge.relay.shard.ports import PartitionTails
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.transactions.scans import PartitionScanner

@@ -39,19 +39,19 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.core.relay.manifest import Manifest, ManifestEntry, ManifestTracker
 from bridge.core.relay.missing_markers import TransactionId
-from bridge.envelope.parked_codec import request_key
-from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts
-from bridge.envelope.transactions import (
-    ABORT_ONLY_ID,
-    LATER_WITNESS_HEADER,
-    transaction_header,
-    without_transaction,
-)
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.client.errors import outage
 from bridge.kafka.client.offsets import PartitionId
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
+from bridge.records.encoder import SEND_TIME, OutboundRecord, TopicFacts
+from bridge.records.parked_codec import request_key
+from bridge.records.transactions import (
+    ABORT_ONLY_ID,
+    LATER_WITNESS_HEADER,
+    transaction_header,
+    without_transaction,
+)
 from bridge.relay.shard.ports import CursorStore, PartitionTails, Publisher
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.transactions.late_records import LateRecordFilter

@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping
 
 from bridge.core.relay.batching import BatchLimits
-from bridge.envelope.headers import APPENDED_HEADER_BYTES, LATE_HEADER
-from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts, exact_size
-from bridge.envelope.transactions import without_transaction
 from bridge.errors import SetupError
+from bridge.records.encoder import SEND_TIME, OutboundRecord, TopicFacts, exact_size
+from bridge.records.headers import APPENDED_HEADER_BYTES, LATE_HEADER
+from bridge.records.transactions import without_transaction
 from bridge.relay.shard.transactions.lost_records import LostRecords
 
 __all__ = ["fitted", "in_transactions"]

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
-from bridge.envelope.parked_codec import is_request
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.topic_names import matches_any
-from bridge.envelope.transactions import source_of
 from bridge.kafka.client.offsets import PartitionId
+from bridge.records.encoder import OutboundRecord
+from bridge.records.parked_codec import is_request
+from bridge.records.topic_names import matches_any
+from bridge.records.transactions import source_of
 
 __all__ = ["ShardScope"]
 

@@ -9,11 +9,11 @@ end, and it is compared with the read before the commit.
 from collections.abc import Callable, Mapping
 
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.parked_codec import is_request
-from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.produce.open_transactions import WrittenRecord
+from bridge.records.encoder import OutboundRecord
+from bridge.records.parked_codec import is_request
 from bridge.relay.shard.ports import PartitionTails
 
 __all__ = ["StaleReadGuard"]

@@ -9,20 +9,20 @@ from bridge.core.model.positions import Position
 from bridge.core.relay.batching import Encoded, EncodedBlock, Targets
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.core.relay.manifest import Contents, Manifest, ManifestTracker
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.headers import Header
-from bridge.envelope.manifest_codec import manifest_header
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import (
+from bridge.errors import UnavailableError
+from bridge.kafka.client.errors import outage
+from bridge.kafka.client.offsets import PartitionId
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord
+from bridge.records.headers import Header
+from bridge.records.manifest_codec import manifest_header
+from bridge.records.transactions import (
     ABORT_ONLY_ID,
     TransactionRecords,
     fingerprint,
     transaction_header,
     with_transaction_header,
 )
-from bridge.errors import UnavailableError
-from bridge.kafka.client.errors import outage
-from bridge.kafka.client.offsets import PartitionId
 from bridge.relay.shard.ports import PartitionTails, Publisher
 from bridge.relay.shard.transactions.stale_reads import StaleReadGuard
 

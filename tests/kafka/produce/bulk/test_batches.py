@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedBlock
-from bridge.envelope.lazy_records import LazyRecords
-from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.envelope.topic_names import TopicNames
-from bridge.envelope.transactions import TransactionRecords, with_transaction_header
 from bridge.kafka.produce.bulk.batches import PendingRecords, compression_of
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.lazy_records import LazyRecords
+from bridge.records.topic_names import TopicNames
+from bridge.records.transactions import TransactionRecords, with_transaction_header
 
 _MAX = 2**63 - 1
 _BEGINS = ("bridge_transaction", "7.1")

@@ -12,15 +12,15 @@ from aiokafka.protocol import coordination, metadata, produce, transaction, type
 
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.effects import Verdict
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.records import OutboundRecord, RowEncoder
-from bridge.envelope.topic_names import TopicNames
-from bridge.envelope.transactions import TransactionRecords
 from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.bulk.publisher import BulkPublisher
 from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord, RowEncoder
+from bridge.records.topic_names import TopicNames
+from bridge.records.transactions import TransactionRecords
 from tests import services
 from tests.contracts.publisher import BATCH_BYTES, a_cursor
 from tests.hostile.consumer import TopicReader

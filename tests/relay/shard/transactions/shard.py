@@ -8,9 +8,9 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.effects import Failed, Verdict
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import transaction_header, with_transaction_header
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import OutboundRecord
+from bridge.records.transactions import transaction_header, with_transaction_header
 from bridge.relay.shard.transactions.recovery import TransactionRecovery
 from bridge.relay.shard.transactions.scope import ShardScope
 from tests.contracts.publisher import BATCH_BYTES, a_cursor

@@ -9,11 +9,11 @@ import pytest
 
 from bridge.core.relay.batching import BatchLimits
 from bridge.core.relay.effects import Failed
-from bridge.envelope.cursor_codec import encode_cursor
-from bridge.envelope.records import SEND_TIME
-from bridge.envelope.transactions import transaction_header
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.kafka.produce.open_transactions import LogEnd
+from bridge.records.cursor_codec import encode_cursor
+from bridge.records.encoder import SEND_TIME
+from bridge.records.transactions import transaction_header
 from tests.logs.capture import capture_logs
 from tests.relay.shard.transactions.shard import BLUE, CURSORS, HEADS, NOW_MS, RED, OneShard
 
