@@ -11,7 +11,7 @@ each reader streams from a temporary copy of the slot, and only `WalRetention` m
 
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -184,8 +184,8 @@ class WalJournal(PostgresReader, ABC):
 
     @abstractmethod
     def _events(
-        self, session: _Session, found: list[WalRow], after: WalPosition, /
-    ) -> tuple[list[JournalRow], int]:
+        self, session: _Session, found: Sequence[WalRow], after: WalPosition, /
+    ) -> tuple[Sequence[JournalRow], int]:
         """Convert logged rows; return a page of events, and how many rows it has used."""
 
     def _renew_backfill(self, _database: WalDatabase, _lock: _Conn, slot: Slot, /) -> Slot:
@@ -196,7 +196,9 @@ class WalJournal(PostgresReader, ABC):
         """Return whether the table stands in for the part of the log that the slot has released."""
         return False
 
-    def _finished(self, _session: _Session, page: LivePage, _found: list[WalRow], /) -> LivePage:
+    def _finished(
+        self, _session: _Session, page: LivePage, _found: Sequence[WalRow], /
+    ) -> LivePage:
         """Complete a page of the log."""
         return page
 
@@ -306,7 +308,7 @@ class WalJournal(PostgresReader, ABC):
             [(flushed,)] = session.database.execute("flushed")
         session.at = None
         found, end, reached = session.reader.read(flushed)
-        rows: list[JournalRow] = []
+        rows: Sequence[JournalRow] = []
         repeated: list[RowKey] = []
         # Inside a transaction, `lsn` is where its commit begins. A server has the transaction only
         # if its WAL goes beyond that.
@@ -357,7 +359,9 @@ class WalJournal(PostgresReader, ABC):
         return self._session
 
 
-def _committed_before(lsn: int, logged: list[WalRow], events: list[JournalRow]) -> set[RowKey]:
+def _committed_before(
+    lsn: int, logged: Sequence[WalRow], events: Sequence[JournalRow]
+) -> set[RowKey]:
     """Return the keys of the events whose logged rows were committed before an LSN."""
     earlier = {row.sort_key for row in logged if row.sort_key[0] < lsn}
     return {
@@ -376,7 +380,7 @@ class _StoredNumbers(WalJournal):
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
-    ) -> tuple[list[JournalRow], bool]:
+    ) -> tuple[Sequence[JournalRow], bool]:
         session = self._live()
         with self._errors():
             query = self._queries.entity(persistence_id, first, last)
@@ -387,7 +391,7 @@ class _StoredNumbers(WalJournal):
     ) -> list[RowKey]:
         recent = deque[RowKey](maxlen=RECENT_EVENTS)
 
-        def keep_keys(passed: list[WalRow]) -> None:
+        def keep_keys(passed: Sequence[WalRow]) -> None:
             keys = session.rows.keys(passed, published=True)
             recent.extend(RowKey(key.persistence_id, key.sequence_nr) for key in keys)
 
@@ -395,8 +399,8 @@ class _StoredNumbers(WalJournal):
         return list(recent)
 
     def _events(
-        self, session: _Session, found: list[WalRow], _after: WalPosition, /
-    ) -> tuple[list[JournalRow], int]:
+        self, session: _Session, found: Sequence[WalRow], _after: WalPosition, /
+    ) -> tuple[Sequence[JournalRow], int]:
         if self._table.is_pattern:
             return rows_of_members(session.rows, session.decoder, found)
         return session.rows.rows(found)
@@ -430,7 +434,7 @@ class _AssignedNumbers(WalJournal):
     def attach(self, cursor: Cursor | None) -> Attached:
         return replace(super().attach(cursor), remap=self._live().originals.remap)
 
-    def read_entity(self, *_: object, **__: object) -> tuple[list[JournalRow], bool]:
+    def read_entity(self, *_: object, **__: object) -> tuple[Sequence[JournalRow], bool]:
         self._live()
         return [], False
 
@@ -445,7 +449,7 @@ class _AssignedNumbers(WalJournal):
 
     def _seek_past_events(
         self, session: _Session, position: WalPosition, earlier: int
-    ) -> list[JournalRow]:
+    ) -> Sequence[JournalRow]:
         """Seek to a position; return the last events before it, if their columns still fit."""
         last = deque[WalRow](maxlen=KEPT_EVENTS)
         earlier = max(earlier, session.slot.began)
@@ -455,15 +459,15 @@ class _AssignedNumbers(WalJournal):
         return []
 
     def _events(
-        self, session: _Session, found: list[WalRow], after: WalPosition, /
-    ) -> tuple[list[JournalRow], int]:
+        self, session: _Session, found: Sequence[WalRow], after: WalPosition, /
+    ) -> tuple[Sequence[JournalRow], int]:
         first = after.last_number + 1
         if not self._table.is_pattern:
             return session.rows.rows(found, first)
         rows, taken = rows_of_members(session.rows, session.decoder, found)
         return with_numbers(rows, first), taken
 
-    def _finished(self, session: _Session, page: LivePage, found: list[WalRow], /) -> LivePage:
+    def _finished(self, session: _Session, page: LivePage, found: Sequence[WalRow], /) -> LivePage:
         return replace(counted(page), originals=partial(logged_originals, session.decoder, found))
 
     def _read_backfill(self, session: _Session, position: BackfillPosition) -> Page:

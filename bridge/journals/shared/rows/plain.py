@@ -15,10 +15,9 @@ from itertools import filterfalse, repeat
 from operator import add
 from typing import Any, NamedTuple
 
+from bridge.core.model.columns import Metadata, MetadataColumns, Rows, SortKeys
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits
-from bridge.core.model.numbering import numbered_places
 from bridge.core.model.positions import SortKey
-from bridge.core.model.rows import JournalRow, new_row
 from bridge.journals.shared.rows.mapper import BAD_VALUE, manifest, metadata_parser, tag_parser
 from bridge.layouts import FixedTags, Layout, TagColumn
 from bridge.layouts.references import placed_name
@@ -45,11 +44,12 @@ class LoggedColumns(NamedTuple):
         types: None for a type that is not plain.
         values: as the server prints them; None for NULL.
         committed_ms: the time of each row's commit.
+        places: each row's sort key; as `SortKeys`, they cost no object for each row.
     """
 
     types: Mapping[str, PlainType | None]
     values: Mapping[str, Sequence[bytes | None]]
-    committed_ms: Iterable[int]
+    committed_ms: Sequence[int]
     places: Sequence[SortKey]
 
 
@@ -156,7 +156,7 @@ class PlainRows:
         self._described_by = [name for name in (*own, *prefixes, *layout.carried.values()) if name]
         self._fixed_bytes = len(json.dumps([self._described_by, str(tags), *layout.placed]))
 
-    def events(self, logged: LoggedColumns, first: int | None = None) -> list[JournalRow] | None:
+    def events(self, logged: LoggedColumns, first: int | None = None) -> Rows | None:
         """Return the event of each of these rows; None unless all are plain.
 
         Args:
@@ -168,31 +168,38 @@ class PlainRows:
         try:
             numbers, places = self._numbers(page, first)
             payloads = page.payloads(layout.payload, binary=layout.binary)
-            media = layout.content_type_column
-            columns = (
+            rows = Rows(
                 page.ids(*layout.persistence_id),
                 numbers,
                 payloads,
                 self._tags(page),
                 _times(page, layout),
-                map(manifest, payloads) if layout.typed_payload else page.texts(layout.event_type),
-                page.texts(media, PlainType.STRING)
-                if media
-                else repeat(layout.content_type, page.count),
+                self._event_types(page, payloads),
+                self._content_types(page),
                 self._metadata(page),
                 places,
             )
         except BAD_VALUE:
             return None
-        return list(map(new_row, zip(*columns, strict=True))) if min(numbers) >= 0 else None
+        return rows if min(numbers) >= 0 else None
 
-    def _numbers(self, page: _Page, first: int | None) -> tuple[list[int], Iterable[SortKey]]:
+    def _numbers(self, page: _Page, first: int | None) -> tuple[list[int], Sequence[SortKey]]:
         """Return the sequence numbers and the sort keys."""
         if first is not None:
             numbers = list(range(first, first + page.count))
-            return numbers, numbered_places(page.places, numbers)
+            return numbers, SortKeys.of(page.places).with_field(numbers)
         name = self._layout.sequence_nr
         return page.integers(name) if name else [0] * page.count, page.places
+
+    def _event_types(self, page: _Page, payloads: Sequence[bytes]) -> _Texts:
+        if self._layout.typed_payload:
+            return list(map(manifest, payloads))
+        return page.texts(self._layout.event_type)
+
+    def _content_types(self, page: _Page) -> _Texts:
+        if name := self._layout.content_type_column:
+            return page.texts(name, PlainType.STRING)
+        return [self._layout.content_type] * page.count
 
     def _is_within_limits(self, page: _Page) -> bool:
         payload = page.largest(self._layout.payload)
@@ -214,17 +221,22 @@ class PlainRows:
                 return [(b".".join(parts).decode(),) for parts in zip(*columns, strict=True)]
         raise _NotPlainError
 
-    def _metadata(self, page: _Page) -> Sequence[tuple[tuple[str, str], ...]]:
+    def _metadata(self, page: _Page) -> Sequence[Metadata]:
         """Return the headers, sorted by name and without empty ones."""
         layout = self._layout
         if layout.metadata and self._carried:
             raise _NotPlainError
         if layout.metadata:
             return page.parsed(layout.metadata, _PRINTED_AS_CAST, self._parse_metadata)
-        found: Sequence[tuple[tuple[str, str], ...]] = [()] * page.count
+        columns = [page.printed(name, _carried_types(as_, name)) for as_, name in self._carried]
+        if columns and all(map(all, columns)):
+            for values in columns:
+                b" ".join(values).decode()  # raises for invalid bytes
+            return MetadataColumns([header for header, _ in self._carried], columns)
+        found: Sequence[Metadata] = [()] * page.count
         for header, name in self._carried:
             is_placed = header == placed_name(name)
-            texts = page.texts(name, _PLACED_AS_CAST if is_placed else _PRINTED_AS_CAST)
+            texts = page.texts(name, _carried_types(header, name))
             own: Iterable[Any] = zip(zip(repeat(header), texts))
             if not all(texts):
                 absent = (None,) if is_placed else (None, "")
@@ -232,6 +244,10 @@ class PlainRows:
                 own = (() if text in absent else pair for pair, text in pairs)
             found = list(map(add, found, own, strict=True))
         return found
+
+
+def _carried_types(header: str, name: str) -> PlainType:
+    return _PLACED_AS_CAST if header == placed_name(name) else _PRINTED_AS_CAST
 
 
 def _array(printed: str) -> _Tags:
@@ -242,7 +258,7 @@ def _array(printed: str) -> _Tags:
     return tuple(dict.fromkeys(tags))
 
 
-def _times(page: _Page, layout: Layout) -> Iterable[int]:
+def _times(page: _Page, layout: Layout) -> Sequence[int]:
     if (name := layout.timestamp) is None:
         return page.committed_ms
     if layout.time_format == "ms":

@@ -112,7 +112,7 @@ class RowEvaluator:
 
     def _converted_here(
         self, alike: Sequence[CommittedRow], first: int | None
-    ) -> list[JournalRow] | None:
+    ) -> Sequence[JournalRow] | None:
         if self._as_keys:  # only the server computes their digests
             return None
         if self._in_utc:  # only the server adds their offset

@@ -93,7 +93,7 @@ class WalRowConverter:
 
     def rows(
         self, found: Sequence[WalRow], first: int | None = None
-    ) -> tuple[list[JournalRow], int]:
+    ) -> tuple[Sequence[JournalRow], int]:
         """Return a page of events from the start of `found`, and how many rows it used up.
 
         Events of the backfill are left out.
@@ -120,7 +120,7 @@ class WalRowConverter:
 
     def _converted_here(
         self, alike: Sequence[WalRow], first: int | None
-    ) -> list[JournalRow] | None:
+    ) -> Sequence[JournalRow] | None:
         """Convert the rows without the server; return None if any of them is not plain enough."""
         types = alike[0].types
         has_withheld_values = any(map(attrgetter("left_out"), alike))
@@ -130,12 +130,12 @@ class WalRowConverter:
         logged = LoggedColumns(
             dict(zip(self._columns, map(_PLAIN_TYPES.get, types), strict=True)),
             dict(zip(self._columns, values, strict=True)),
-            map(attrgetter("committed_ms"), alike),
+            [row.committed_ms for row in alike],
             [row.sort_key for row in alike],
         )
         return self._plain.events(logged, first)
 
-    def _converted_by_server(self, alike: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
+    def _converted_by_server(self, alike: Sequence[WalRow]) -> tuple[Sequence[JournalRow], int]:
         """Return a page of events, and how many of the rows it has used up."""
         raws, contents = self._evaluated(alike)
         make = self._queries.row_maker
@@ -214,7 +214,7 @@ class WalRowConverter:
             return False
         return bool(self._database.execute("has_backfill").fetchall())
 
-    def _without_backfill(self, events: list[JournalRow]) -> list[JournalRow]:
+    def _without_backfill(self, events: Sequence[JournalRow]) -> Sequence[JournalRow]:
         params = {
             "ids": ByteArray([event.persistence_id.encode() for event in events]),
             "numbers": "{" + ",".join([str(event.sequence_nr) for event in events]) + "}",

@@ -19,7 +19,7 @@ __all__ = ["rows_of_members"]
 
 def rows_of_members(
     converter: WalRowConverter, decoder: Decoder, found: Sequence[WalRow]
-) -> tuple[list[JournalRow], int]:
+) -> tuple[Sequence[JournalRow], int]:
     """Return what `WalRowConverter.rows` does, with an unreadable event for each unfit row."""
     complete = [row for row in found if not isinstance(row.types, str)]
     events, taken = _converted(converter, decoder, complete) if complete else ([], 0)
@@ -32,7 +32,7 @@ def rows_of_members(
 
 def _converted(
     converter: WalRowConverter, decoder: Decoder, rows: Sequence[WalRow]
-) -> tuple[list[JournalRow], int]:
+) -> tuple[Sequence[JournalRow], int]:
     try:
         return converter.rows(rows)
     except UnfitRowsError as e:
