@@ -23,9 +23,9 @@ from bridge.journals.ports.outbox import KeyedOutbox, Outbox
 from bridge.journals.ports.outbox_table import OutboxTable
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.factories import SqlFactories
-from bridge.journals.shared.trigger.purge import SqlOutbox
-from bridge.journals.shared.trigger.purged_keys import ReaderWithPurgedKeys
-from bridge.journals.shared.trigger.renumbering import (
+from bridge.journals.trigger.purge import SqlOutbox
+from bridge.journals.trigger.purged_keys import ReaderWithPurgedKeys
+from bridge.journals.trigger.renumbering import (
     RenumberedOutbox,
     RenumberedReader,
     RenumberedSource,

@@ -18,9 +18,9 @@ from typing import Final, NamedTuple
 from bridge.config import Config
 from bridge.core.clean_up import FilterHistory, OldRow, TagFilter
 from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering
 from bridge.journals.ports.outbox_table import FILTERS_KEY, OutboxTable
 from bridge.journals.registry import open_outbox_table
-from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering
 from bridge.journals.shared.outbox_table import BLOCK_ROWS
 
 __all__ = ["KafkaProgress", "migrate_receipts"]

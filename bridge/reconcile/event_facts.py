@@ -5,7 +5,7 @@ from datetime import tzinfo
 
 from bridge.core.compare.identity import IdKind, RecordFacts, RowFacts
 from bridge.core.model.rows import JournalRow
-from bridge.journals.shared.trigger.repeated_rows import UUID
+from bridge.journals.trigger.repeated_rows import UUID
 from bridge.layouts.zones import offset_ms
 from bridge.reconcile.topics import TopicRecord
 from bridge.records.cut_over import event_id_digest

@@ -17,8 +17,8 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.losses import BYPASSED_ROWS, LossCause
 from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.errors import BridgeError
+from bridge.journals.log.silence import silent_log
 from bridge.journals.ports.health import SWITCHOVER_STATES
-from bridge.journals.shared.log.silence import silent_log
 from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.relay.position_text import backfills_by_id, position_text

@@ -9,7 +9,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox import Outbox, PurgeCheckpoint
-from bridge.journals.shared.trigger.purge import SqlOutbox
+from bridge.journals.trigger.purge import SqlOutbox
 from tests.contracts.journal_subject import JournalSubject, Key, Reading, keys
 
 __all__ = ["OutboxContract", "OutboxSubject", "purge", "sizes"]
@@ -150,7 +150,7 @@ class OutboxContract:
 
     def test_the_outbox_does_not_grow_after_the_first_events(self, subject, monkeypatch):
         # The first round fills the rings of keys and digests.
-        monkeypatch.setattr("bridge.journals.shared.trigger.purged_keys._ROWS", 8)
+        monkeypatch.setattr("bridge.journals.trigger.purged_keys._ROWS", 8)
         first, *_, last = sizes(subject, rounds=6, rows=2_000, kept=500)
         assert last <= 1.5 * first
 

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from bridge.config import load_config
-from bridge.journals.shared.trigger.purge import PURGE_ROWS
+from bridge.journals.trigger.purge import PURGE_ROWS
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.shard.runtime import ThreadRuntime

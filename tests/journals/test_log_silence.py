@@ -7,8 +7,8 @@ import pytest
 from sqlalchemy import make_url
 
 from bridge.errors import UnavailableError
-from bridge.journals.shared.log import silence as log_silence
-from bridge.journals.shared.log.silence import LogSilence, silent_log
+from bridge.journals.log import silence as log_silence
+from bridge.journals.log.silence import LogSilence, silent_log
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.integration.forwarder import Forwarder
 from tests.journals.mysql.subject import ACTOR_TS_LOG, MysqlSubject

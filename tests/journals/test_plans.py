@@ -15,7 +15,7 @@ import pytest
 
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.shared.trigger.purge import PURGE_ROWS
+from bridge.journals.trigger.purge import PURGE_ROWS
 from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import OutboxSubject

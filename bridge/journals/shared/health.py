@@ -15,7 +15,7 @@ from bridge.journals.ports.losses import (
 from bridge.journals.shared.lazy_connection import Closeable, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.interruptions import CAUSE_KEY
+from bridge.journals.trigger.interruptions import CAUSE_KEY
 
 __all__ = ["SqlHealth"]
 

@@ -37,8 +37,8 @@ from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY, UUID
 from bridge.journals.shared.verify.source import tag_reader
+from bridge.journals.trigger.repeated_rows import UNCHECKED_KEY, UUID
 from bridge.layouts import Layout, reference
 from bridge.logs import get_logger
 from bridge.logs.rate_limit import LogRateLimiter

@@ -9,10 +9,10 @@ from typing import Any, Self
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import Position
 from bridge.errors import OperatorError
+from bridge.journals.log.gap import LOG_GAP_KEY, unread_flag
 from bridge.journals.ports.losses import TRIGGER_REPAIRED
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.ports.state import StateTable
-from bridge.journals.shared.log.gap import LOG_GAP_KEY, unread_flag
 from bridge.journals.shared.restores.witness import new_token
 
 __all__ = ["CHECKPOINT_KEY", "SqlState"]

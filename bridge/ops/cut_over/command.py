@@ -11,7 +11,7 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import SetupError
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
-from bridge.journals.shared.trigger.renumbering import Renumbering
+from bridge.journals.trigger.renumbering import Renumbering
 from bridge.kafka.client.brokers import brokers_of
 from bridge.ops.cut_over.connector.plan import ConnectorPlan, connector_record
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal

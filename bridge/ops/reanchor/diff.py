@@ -22,7 +22,7 @@ from bridge.journals.shared.restores.witness import (
     FlushedProblem,
     new_token,
 )
-from bridge.journals.shared.trigger.renumbering import RenumberedSource
+from bridge.journals.trigger.renumbering import RenumberedSource
 from bridge.logs import get_logger
 from bridge.ops.reanchor.entries import RowEntries, add_rows_of_unknown_age
 from bridge.ops.reanchor.reinstallation import trigger_history

@@ -10,7 +10,7 @@ from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.journals.ports.heads import NoHeads
 from bridge.journals.ports.verify import RowState
 from bridge.journals.registry import open_verify_source
-from bridge.journals.shared.trigger.renumbering import renumbered
+from bridge.journals.trigger.renumbering import renumbered
 from bridge.ops.reanchor.reinstallation import TriggerHistory
 from bridge.reconcile.event_facts import event_id_fields
 from bridge.reconcile.index import NO_TOPIC, Index, Origin, RowEntry

@@ -11,7 +11,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.rows import persistence_id_bytes
 from bridge.journals.registry import open_outbox_state, renumbering_of, trigger_numbers_events
-from bridge.journals.shared.trigger.renumbering import Renumbering
+from bridge.journals.trigger.renumbering import Renumbering
 from bridge.ops.reanchor.topic_state import TopicState
 from bridge.reconcile.index import NO_TOPIC, Index, Pairing
 from bridge.reconcile.journal_rows import id_column, rows_from

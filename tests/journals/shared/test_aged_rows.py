@@ -2,8 +2,8 @@
 
 import pytest
 
-from bridge.journals.shared.log.numbering import Numbering
-from bridge.journals.shared.log.old_rows import MAX_SUMMED_ROWS, OldRows, plan_listing
+from bridge.journals.log.numbering import Numbering
+from bridge.journals.log.old_rows import MAX_SUMMED_ROWS, OldRows, plan_listing
 
 _FLOOR = 7
 _NOW = Numbering("now", 1, _FLOOR)

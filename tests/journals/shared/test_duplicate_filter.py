@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core.model.rows import JournalRow, RowKey
-from bridge.journals.shared.trigger.duplicate_filter import DuplicateFilter
+from bridge.journals.trigger.duplicate_filter import DuplicateFilter
 from tests.contracts.journal_subject import keys
 
 

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from bridge.core.model.positions import BackfillPosition, WalPosition
 from bridge.core.model.rows import JournalRow, Page
-from bridge.journals.shared.log.numbering import with_missing
+from bridge.journals.log.numbering import with_missing
 
 
 def _pages(numbers, size):

@@ -4,7 +4,7 @@ import pytest
 
 from bridge.core.model.parking import ParkedEntity
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.shared.trigger.purge import released_positions
+from bridge.journals.trigger.purge import released_positions
 
 HOUR_MS = 3_600_000
 

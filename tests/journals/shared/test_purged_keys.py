@@ -4,7 +4,7 @@ import pytest
 
 from bridge.core.model.rows import RowKey
 from bridge.journals.ports.journal import RECENT_EVENTS
-from bridge.journals.shared.trigger.purged_keys import appended, keys_in
+from bridge.journals.trigger.purged_keys import appended, keys_in
 
 
 @pytest.mark.parametrize("batch", [199, 200, 2_000, 25_000])

@@ -2,7 +2,7 @@
 
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.effects import Attached
-from bridge.journals.shared.trigger.renumbering import RenumberedReader, Renumbering
+from bridge.journals.trigger.renumbering import RenumberedReader, Renumbering
 
 _NUMBERS = Renumbering.of(100, [(1, 7), (2, 8), (4, 3), (5, 10)])
 

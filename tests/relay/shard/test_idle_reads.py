@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 from bridge.core.model.positions import SequencePosition
 from bridge.core.relay.effects import ReadPage
+from bridge.journals.log.silence import is_readable
 from bridge.journals.ports.journal import LivePage
-from bridge.journals.shared.log.silence import is_readable
 from bridge.relay.shard.idle_reads import FULL_READ_MS, IdleReads
 
 _START, _END = SequencePosition(0), SequencePosition(1)

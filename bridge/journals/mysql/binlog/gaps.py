@@ -6,13 +6,13 @@ from typing import NamedTuple
 from bridge.core.model.gtids import NO_GTIDS, GtidState
 from bridge.core.model.positions import BinlogPosition
 from bridge.core.model.rows import Page, RowKey
+from bridge.journals.log.gap import LOG_GAP_KEY, warn_of_gap
 from bridge.journals.mysql.binlog.events.rows import UnreadableError
 from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.shared.log.gap import LOG_GAP_KEY, warn_of_gap
 
 __all__ = [
     "LAST_SKIPPED",

@@ -20,6 +20,8 @@ from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.log.numbering import Numbering, require_listed_columns
+from bridge.journals.log.silence import silence_of
 from bridge.journals.mysql.binlog.events.rows import UnreadableError
 from bridge.journals.mysql.binlog.gaps import last_skipped, overtaken
 from bridge.journals.mysql.binlog.gtid_range import GoneError, end_after
@@ -56,8 +58,6 @@ from bridge.journals.ports.findings import refuse
 from bridge.journals.ports.journal import LivePage
 from bridge.journals.ports.losses import STATEMENT_KEY
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.log.numbering import Numbering, require_listed_columns
-from bridge.journals.shared.log.silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import Witness, mismatch
 

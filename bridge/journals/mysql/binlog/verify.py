@@ -13,6 +13,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position, progress_key
 from bridge.errors import OperatorError
+from bridge.journals.log.old_rows import aged_event
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot
 from bridge.journals.mysql.binlog.setup.numbered_start import numbering_of
 from bridge.journals.mysql.binlog.setup.start import start_position
@@ -23,7 +24,6 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
-from bridge.journals.shared.log.old_rows import aged_event
 from bridge.journals.shared.verify.source import position_and_origin, state_in_backfill
 
 __all__ = ["BinlogSource", "open_binlog_source"]

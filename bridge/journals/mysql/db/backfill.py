@@ -2,12 +2,12 @@
 
 from bridge.core.model.positions import BackfillPosition
 from bridge.core.model.rows import JournalRow, Page
+from bridge.journals.log.numbering import with_missing
 from bridge.journals.mysql.db.row_fetcher import RowFetcher
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.log.numbering import with_missing
 from bridge.journals.shared.rows.raw import SORT_KEY, RawRow, key_of
 
 __all__ = ["MysqlBackfill"]

@@ -16,8 +16,8 @@ from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.session_settings import END_IF_FROZEN, STAY_OPEN, mysql_settings
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
+from bridge.journals.log.silence import LogSilence
 from bridge.journals.ports.outbox_table import RowRefusedError
-from bridge.journals.shared.log.silence import LogSilence
 from bridge.redact import redact
 
 __all__ = ["LockWaitError", "MysqlSession", "TooDeepError", "connect", "connect_options"]

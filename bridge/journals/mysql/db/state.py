@@ -22,7 +22,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.state import StateChange
 from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.interruptions import require_uninterrupted
+from bridge.journals.trigger.interruptions import require_uninterrupted
 
 __all__ = [
     "MysqlState",

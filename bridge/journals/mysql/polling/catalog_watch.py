@@ -11,7 +11,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.mysql.setup.trigger_check import Triggers, has_uncopied
-from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER, require_uninterrupted
+from bridge.journals.trigger.interruptions import RESTORE_TRIGGER, require_uninterrupted
 
 __all__ = ["OutboxWatch"]
 

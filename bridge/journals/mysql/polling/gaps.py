@@ -34,7 +34,7 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
 from bridge.journals.shared.restores.witness import Witness
-from bridge.journals.shared.trigger.duplicate_filter import DuplicateFilter
+from bridge.journals.trigger.duplicate_filter import DuplicateFilter
 
 __all__ = ["MAX_INLINE_GAPS", "MysqlDatabase"]
 

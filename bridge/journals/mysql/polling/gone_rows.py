@@ -18,7 +18,7 @@ from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import KEYS_TABLE, PURGED_TABLE, MysqlTable
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.trigger_definitions import REPEATED
-from bridge.journals.shared.trigger.purge import FORGET_ROWS, PURGE_ROWS, SMALL_TABLE
+from bridge.journals.trigger.purge import FORGET_ROWS, PURGE_ROWS, SMALL_TABLE
 
 __all__ = ["GoneRows"]
 

@@ -12,7 +12,7 @@ from bridge.journals.mysql.polling.gaps import MysqlDatabase
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.trigger.duplicate_filter import DuplicateFilter
+from bridge.journals.trigger.duplicate_filter import DuplicateFilter
 
 __all__ = ["open_mysql"]
 

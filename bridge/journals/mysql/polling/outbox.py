@@ -21,8 +21,8 @@ from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import OUTBOX, MysqlTable, quoted
 from bridge.journals.mysql.polling.gone_rows import GoneRows
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
-from bridge.journals.shared.trigger.purged_keys import CopyDigest, digested_names, digests_in
+from bridge.journals.trigger.purge import PURGE_ROWS, PurgeScan, ScanningOutbox
+from bridge.journals.trigger.purged_keys import CopyDigest, digested_names, digests_in
 from bridge.layouts import Layout
 
 __all__ = ["MysqlOutbox", "MysqlPurgedEvents"]
@@ -151,7 +151,7 @@ def _digest(layout: Layout) -> str:
 
 
 class MysqlPurgedEvents:
-    """Implements :class:`bridge.journals.shared.trigger.duplicate_filter.PurgedEvents`."""
+    """Implements :class:`bridge.journals.trigger.duplicate_filter.PurgedEvents`."""
 
     def __init__(self, session: MysqlSession, statements: MysqlStatements, layout: Layout) -> None:
         self._session = session

@@ -7,6 +7,7 @@ rows' keys under those numbers in `bridge_keys`. They get no copies: they are th
 from collections.abc import Mapping
 from itertools import count
 
+from bridge.journals.log.numbering import digested_columns, require_listed_columns
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.column_sql import literal
 from bridge.journals.mysql.db.row_fetcher import reading_statements
@@ -14,7 +15,6 @@ from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, STATE_TABLE, MysqlTable
-from bridge.journals.shared.log.numbering import digested_columns, require_listed_columns
 from bridge.logs import get_logger
 
 __all__ = [

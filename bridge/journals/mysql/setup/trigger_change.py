@@ -15,7 +15,7 @@ from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.trigger_definitions import UNCOPIED
 from bridge.journals.mysql.setup.unnumbered_events import KEYED, CopyOptions, all_have_keys, copying
 from bridge.journals.shared.restores.witness import new_token
-from bridge.journals.shared.trigger.interruptions import interrupted_state
+from bridge.journals.trigger.interruptions import interrupted_state
 
 __all__ = ["Migrate", "TriggerChange", "require_own_triggers"]
 

@@ -18,7 +18,7 @@ from bridge.journals.mysql.setup.trigger_definitions import (
     has_current_format,
 )
 from bridge.journals.ports.findings import Finding, error, outdated, warning
-from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER
+from bridge.journals.trigger.interruptions import RESTORE_TRIGGER
 
 __all__ = ["INSTALLED_TIME", "Triggers", "has_uncopied"]
 

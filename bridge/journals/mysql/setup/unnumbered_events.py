@@ -18,7 +18,7 @@ from bridge.journals.mysql.setup.older_rows import UNLISTED, reserving
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
-from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY
+from bridge.journals.trigger.repeated_rows import UNCHECKED_KEY
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 

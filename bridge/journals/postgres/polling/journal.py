@@ -21,6 +21,7 @@ from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
+from bridge.journals.log.numbering import other_start, warn_of_older_rows
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, LivePage
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_rows
@@ -34,10 +35,9 @@ from bridge.journals.postgres.polling.repeated_rows import RepeatedRows
 from bridge.journals.postgres.polling.windows import WindowReader
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.log.numbering import other_start, warn_of_older_rows
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import REANCHOR
-from bridge.journals.shared.trigger.duplicate_filter import DuplicateFilter
+from bridge.journals.trigger.duplicate_filter import DuplicateFilter
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 

@@ -15,6 +15,7 @@ from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition, progress_key
 from bridge.core.model.rows import RowKey
+from bridge.journals.log.numbering import digested_columns
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
@@ -27,15 +28,14 @@ from bridge.journals.postgres.db.table_expressions import (
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.log.numbering import digested_columns
-from bridge.journals.shared.trigger.purge import (
+from bridge.journals.trigger.purge import (
     FORGET_ROWS,
     PURGE_ROWS,
     SMALL_TABLE,
     PurgeScan,
     ScanningOutbox,
 )
-from bridge.journals.shared.trigger.purged_keys import CopyDigest, digested_names, digests_in
+from bridge.journals.trigger.purged_keys import CopyDigest, digested_names, digests_in
 
 __all__ = ["PostgresOutbox", "PostgresPurgedEvents"]
 
@@ -185,7 +185,7 @@ def _digest(table: JournalTable) -> sql.Composable:
 
 
 class PostgresPurgedEvents:
-    """Implements :class:`bridge.journals.shared.trigger.duplicate_filter.PurgedEvents`."""
+    """Implements :class:`bridge.journals.trigger.duplicate_filter.PurgedEvents`."""
 
     def __init__(self, conn: Connection[TupleRow], table: JournalTable) -> None:
         self._conn = conn

@@ -41,7 +41,7 @@ from bridge.journals.postgres.setup.trigger_check import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import IF_REWRITTEN, holds_events, missed_rows, warn_of_risks
-from bridge.journals.shared.trigger.interruptions import repair_record
+from bridge.journals.trigger.interruptions import repair_record
 from bridge.layouts import FixedTags, reference
 from bridge.logs import get_logger
 

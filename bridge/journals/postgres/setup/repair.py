@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from psycopg import sql
 
+from bridge.journals.log.numbering import digested_columns
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup.bypassed_rows import (
@@ -17,8 +18,7 @@ from bridge.journals.postgres.setup.bypassed_rows import (
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits, WaitingRows
-from bridge.journals.shared.log.numbering import digested_columns
-from bridge.journals.shared.trigger.repeated_rows import UNCHECKED_KEY
+from bridge.journals.trigger.repeated_rows import UNCHECKED_KEY
 from bridge.layouts import Layout
 
 __all__ = [

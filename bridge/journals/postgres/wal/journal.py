@@ -28,6 +28,13 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers import postgres
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
+from bridge.journals.log.numbering import (
+    Numbering,
+    require_listed_columns,
+    warn_of_older_rows,
+    with_missing,
+)
+from bridge.journals.log.silence import silence_of
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import RECENT_EVENTS, JournalReader, LivePage
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_rows
@@ -57,13 +64,6 @@ from bridge.journals.postgres.wal.stream.reader import WalReader
 from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
 from bridge.journals.postgres.wal.stream.unfit_tables import rows_of_members
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.log.numbering import (
-    Numbering,
-    require_listed_columns,
-    warn_of_older_rows,
-    with_missing,
-)
-from bridge.journals.shared.log.silence import silence_of
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.witness import mismatch
 

@@ -16,6 +16,7 @@ from psycopg.rows import class_row
 from bridge.core.model.positions import Position, WalPosition
 from bridge.drivers.failures import outage
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering
 from bridge.journals.ports.seal import SealedError
 from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.postgres.db import catalog
@@ -23,7 +24,6 @@ from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, row_age, stored_source
-from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering
 from bridge.journals.shared.restores.witness import IF_LOG_GAP
 from bridge.layouts import BRIDGE_COLUMNS
 from bridge.layouts.references import SCHEMA, TABLE

@@ -10,6 +10,7 @@ from psycopg import sql
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.errors import OperatorError
+from bridge.journals.log.old_rows import aged_event
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
@@ -17,7 +18,6 @@ from bridge.journals.postgres.db.table_expressions import row_age, stored_source
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.wal.slot import reader_of, require_slot, require_undamaged
 from bridge.journals.postgres.wal.stream.backlog import pending_rows
-from bridge.journals.shared.log.old_rows import aged_event
 from bridge.journals.shared.verify.digests import row_content
 from bridge.journals.shared.verify.source import position_and_origin
 

@@ -10,7 +10,7 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Attached
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restores.witness import mismatch
-from bridge.journals.shared.trigger.purged_keys import PurgedKey
+from bridge.journals.trigger.purged_keys import PurgedKey
 from bridge.records.parked_codec import ParkedLedger
 
 __all__ = ["require_last_events"]

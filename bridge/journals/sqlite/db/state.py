@@ -15,8 +15,8 @@ from bridge.journals.ports.state import StateChange
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.restores.witness import new_token
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.interruptions import require_uninterrupted
 from bridge.journals.sqlite.db.connection import immediate
+from bridge.journals.trigger.interruptions import require_uninterrupted
 
 __all__ = ["SqliteState", "read_state", "write_state"]
 

@@ -7,8 +7,8 @@ from bridge.errors import ConfigError
 from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.rows.mapper import RowMaker, RowMapper
-from bridge.journals.shared.trigger.purged_keys import digested_names
 from bridge.journals.sqlite.db.column_sql import expressions, quoted
+from bridge.journals.trigger.purged_keys import digested_names
 from bridge.layouts import LAYOUTS, Layout
 
 __all__ = ["INSERT_TRIGGER", "OUTBOX", "PURGED_TABLE", "STATE_TABLE", "SqliteTable", "quoted"]

@@ -20,7 +20,6 @@ from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.restores.id_reuse import SENTINEL_KEY, IdReuseDetector, SentinelEvent
 from bridge.journals.shared.restores.witness import REANCHOR, Witness
-from bridge.journals.shared.trigger.purged_keys import digests_in
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -34,6 +33,7 @@ from bridge.journals.sqlite.db.state import SqliteState, read_state
 from bridge.journals.sqlite.db.table import OUTBOX, SqliteTable
 from bridge.journals.sqlite.setup.inspect import inspect
 from bridge.journals.sqlite.setup.trigger_check import audit, is_audited, schema_version
+from bridge.journals.trigger.purged_keys import digests_in
 
 __all__ = ["SqliteJournal"]
 

@@ -14,8 +14,6 @@ from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.trigger.purge import PURGE_ROWS, SqlOutbox
-from bridge.journals.shared.trigger.purged_keys import CopyDigest
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -25,6 +23,8 @@ from bridge.journals.sqlite.db.connection import (
 )
 from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.trigger.purge import PURGE_ROWS, SqlOutbox
+from bridge.journals.trigger.purged_keys import CopyDigest
 
 __all__ = ["SqliteOutbox"]
 

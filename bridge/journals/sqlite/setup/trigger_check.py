@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from bridge.journals.ports.findings import Finding, error, outdated
 from bridge.journals.shared.restores.witness import new_token
-from bridge.journals.shared.trigger.interruptions import RESTORE_TRIGGER, interrupted_state
 from bridge.journals.sqlite.db.required_columns import table_exists, without_rowid
 from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import INSERT_TRIGGER, OUTBOX, SqliteTable
+from bridge.journals.trigger.interruptions import RESTORE_TRIGGER, interrupted_state
 
 __all__ = [
     "audit",

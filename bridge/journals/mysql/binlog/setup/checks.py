@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from bridge.errors import BridgeError, SetupError
+from bridge.journals.log.silence import LogSilence
 from bridge.journals.mysql.binlog.events.rows import copied_columns
 from bridge.journals.mysql.binlog.events.values import CHARSETS
 from bridge.journals.mysql.binlog.gtid_range import end_now, log_status
@@ -15,7 +16,6 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.findings import Finding, error
 from bridge.journals.ports.risks import Risk
-from bridge.journals.shared.log.silence import LogSilence
 
 __all__ = ["check_dump", "check_log", "column_problem", "log_privileges", "retention_risks"]
 

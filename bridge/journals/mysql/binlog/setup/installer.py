@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition, Position
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.log.gap import LOG_GAP_KEY, UNREAD_KEY, log_start_record, unread_flag
 from bridge.journals.mysql.binlog.gaps import SkippedEntries, recorded_gap
 from bridge.journals.mysql.binlog.gtid_range import end_now, oldest_retained
 from bridge.journals.mysql.binlog.setup.checks import retention_risks
@@ -25,7 +26,6 @@ from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.ports.findings import refuse
 from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import StartRecord
-from bridge.journals.shared.log.gap import LOG_GAP_KEY, UNREAD_KEY, log_start_record, unread_flag
 
 __all__ = ["BinlogInstaller"]
 

@@ -10,6 +10,14 @@ from itertools import count, islice
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition
 from bridge.errors import OperatorError
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering, digested_columns
+from bridge.journals.log.old_rows import (
+    MAX_SUMMED_ROWS,
+    OLD_ROWS_KEY,
+    BackfillChoice,
+    OldRows,
+    plan_listing,
+)
 from bridge.journals.mysql.binlog.gaps import Gap, SkippedEntries, record_gap
 from bridge.journals.mysql.binlog.gtid_range import oldest_retained
 from bridge.journals.mysql.binlog.setup.reset_detector import NOTED_EVENT
@@ -30,14 +38,6 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
 from bridge.journals.ports.outbox_table import MARKS_KEY
-from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering, digested_columns
-from bridge.journals.shared.log.old_rows import (
-    MAX_SUMMED_ROWS,
-    OLD_ROWS_KEY,
-    BackfillChoice,
-    OldRows,
-    plan_listing,
-)
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.journals.shared.restores.witness import IF_LOG_GAP, REANCHOR
 

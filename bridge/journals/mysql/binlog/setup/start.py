@@ -12,6 +12,7 @@ from itertools import islice
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.log.numbering import NUMBERING_KEY
 from bridge.journals.mysql.binlog.gaps import LAST_SKIPPED, SKIPPED, Gap, SkippedEntries, record_gap
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now, oldest_retained
 from bridge.journals.mysql.binlog.setup.reset_detector import NOTED_EVENT, require_same_log
@@ -22,7 +23,6 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.log.numbering import NUMBERING_KEY
 from bridge.journals.shared.restores.witness import REANCHOR
 
 __all__ = [

@@ -24,11 +24,11 @@ from bridge.drivers.renewable_url import current_login, current_url
 from bridge.drivers.session_settings import mysql_settings
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, UnavailableError
+from bridge.journals.log.silence import LogSilence, is_readable
 from bridge.journals.mysql.binlog.events.wire import BinlogEventReader
 from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.stream.changes import BeginEntry, Entry, Interpreter
 from bridge.journals.mysql.db.session import MysqlSession, connect_options
-from bridge.journals.shared.log.silence import LogSilence, is_readable
 from bridge.redact import redact
 
 __all__ = ["BinlogStream"]

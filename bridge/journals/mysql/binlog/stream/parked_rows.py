@@ -23,6 +23,14 @@ from bridge.core.model.rows import (
     original_of,
     persistence_id_bytes,
 )
+from bridge.journals.log.parked_rows import (
+    BACKFILL_BYTES,
+    as_bytes,
+    as_string,
+    event_ids,
+    remapped,
+    unfit,
+)
 from bridge.journals.mysql.binlog.events.rows import RowImage, RowValues, absent_column
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.values import Value, skipper, value_reader
@@ -33,14 +41,6 @@ from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
-from bridge.journals.shared.log.parked_rows import (
-    BACKFILL_BYTES,
-    as_bytes,
-    as_string,
-    event_ids,
-    remapped,
-    unfit,
-)
 from bridge.journals.shared.rows.page_builder import Content, take_page
 from bridge.journals.shared.rows.raw import RawFields
 from bridge.layouts import Layout

@@ -15,6 +15,7 @@ from bridge.core.model.positions import BinlogPosition, progress_key
 from bridge.core.model.restore_digests import KEPT_EVENTS
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.log.silence import LogSilence
 from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import RowDecoder, copied_columns
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
@@ -26,7 +27,6 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
-from bridge.journals.shared.log.silence import LogSilence
 from bridge.layouts import Layout, reference
 
 __all__ = ["LogReader", "open_log", "pending_rows", "server_log"]

@@ -21,6 +21,7 @@ from bridge.core.model.losses import LossCause
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition
 from bridge.core.model.rows import JournalRow
+from bridge.journals.log.silence import LogSilence
 from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
@@ -43,7 +44,6 @@ from bridge.journals.mysql.binlog.stream.connection import BinlogStream
 from bridge.journals.mysql.binlog.stream.conversion import CommittedRow
 from bridge.journals.mysql.binlog.stream.side_effects import SideEffect, side_effect
 from bridge.journals.mysql.db.session import MysqlSession
-from bridge.journals.shared.log.silence import LogSilence
 from bridge.journals.shared.rows.mapper import RowMaker
 from bridge.journals.shared.rows.page_builder import MANY_ROWS, Content, take_columns, take_page
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow

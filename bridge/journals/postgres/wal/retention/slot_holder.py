@@ -8,9 +8,9 @@ from contextlib import suppress
 from threading import Event, Lock, Thread
 
 from bridge.errors import BridgeError
+from bridge.journals.log.silence import LogSilence
 from bridge.journals.postgres.wal.stream.connection import WalStream
 from bridge.journals.postgres.wal.stream.pgoutput import Keepalive
-from bridge.journals.shared.log.silence import LogSilence
 
 __all__ = ["SlotHolder"]
 

@@ -11,6 +11,13 @@ from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import Position, WalPosition
+from bridge.journals.log.gap import (
+    LOG_GAP_KEY,
+    UNREAD_KEY,
+    log_start_record,
+    unread_flag,
+    warn_of_gap,
+)
 from bridge.journals.ports.findings import Inspection, refuse
 from bridge.journals.ports.risks import Risk
 from bridge.journals.ports.start import StartRecord
@@ -42,13 +49,6 @@ from bridge.journals.postgres.wal.setup.slot_creation import (
 from bridge.journals.postgres.wal.slot import WalDatabase, damage
 from bridge.journals.postgres.wal.stream.backlog import pending_rows
 from bridge.journals.postgres.wal.stream.conversion import LoggedKey
-from bridge.journals.shared.log.gap import (
-    LOG_GAP_KEY,
-    UNREAD_KEY,
-    log_start_record,
-    unread_flag,
-    warn_of_gap,
-)
 from bridge.journals.shared.messages import holds_events, warn_of_risks
 
 __all__ = ["WalInstaller"]

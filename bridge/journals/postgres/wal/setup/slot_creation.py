@@ -14,6 +14,9 @@ from psycopg import Rollback, sql
 
 from bridge.core.model.positions import WalPosition
 from bridge.errors import SetupError
+from bridge.journals.log.gap import LOG_GAP_KEY
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering, digested_columns
+from bridge.journals.log.old_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
 from bridge.journals.ports.outbox_table import MARKS_KEY
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn, lsn_text
@@ -28,9 +31,6 @@ from bridge.journals.postgres.wal.slot import PUBLICATION_KEY, Slot, WalDatabase
 from bridge.journals.postgres.wal.stream.backlog import pending_digests, pending_rows
 from bridge.journals.postgres.wal.stream.connection import NoPublicationError
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError
-from bridge.journals.shared.log.gap import LOG_GAP_KEY
-from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering, digested_columns
-from bridge.journals.shared.log.old_rows import MAX_SUMMED_ROWS, OLD_ROWS_KEY, OldRows, plan_listing
 from bridge.journals.shared.poller_note import parse_note, sent_up_to
 from bridge.logs import get_logger
 

@@ -15,10 +15,10 @@ from psycopg import sql
 
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
+from bridge.journals.log.silence import LogSilence, is_readable
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.wal.stream.pgoutput import Message, parse, status_update
-from bridge.journals.shared.log.silence import LogSilence, is_readable
 
 __all__ = ["NoPublicationError", "WalStream"]
 

@@ -10,6 +10,14 @@ from contextlib import closing, contextmanager
 from psycopg import sql
 
 from bridge.core.model.rows import JournalRow, Original, original_of
+from bridge.journals.log.parked_rows import (
+    BACKFILL_BYTES,
+    as_bytes,
+    as_string,
+    event_ids,
+    remapped,
+    unfit,
+)
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import ReadQueries
@@ -19,14 +27,6 @@ from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
 from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow, WholeRow
 from bridge.journals.postgres.wal.stream.pgoutput import RelationMessage
-from bridge.journals.shared.log.parked_rows import (
-    BACKFILL_BYTES,
-    as_bytes,
-    as_string,
-    event_ids,
-    remapped,
-    unfit,
-)
 
 __all__ = ["WalOriginals", "logged_originals"]
 

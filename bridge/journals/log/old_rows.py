@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from bridge.journals.log.numbering import Numbering
 from bridge.journals.ports.state import JsonStateValue
 from bridge.journals.ports.verify import RowState, SourceEvent, identified_event, source_event
-from bridge.journals.shared.log.numbering import Numbering
 from bridge.journals.shared.verify.digests import RowContent
 
 __all__ = [

@@ -15,8 +15,8 @@ from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
 from bridge.journals.shared.lazy_connection import Closeable, LazyConnection
 from bridge.journals.shared.restores.witness import Witness
 from bridge.journals.shared.state import SqlState
-from bridge.journals.shared.trigger.purged_keys import DIGESTS, CopyDigest, appended, keys_in
-from bridge.journals.shared.trigger.renumbering import Renumbering
+from bridge.journals.trigger.purged_keys import DIGESTS, CopyDigest, appended, keys_in
+from bridge.journals.trigger.renumbering import Renumbering
 
 __all__ = [
     "FORGET_ROWS",

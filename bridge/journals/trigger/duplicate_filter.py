@@ -21,7 +21,7 @@ from typing import Protocol
 
 from bridge.core.model.rows import JournalRow, Page, RowKey, UnreadableRow
 from bridge.core.relay.dedupe import REUSED_NUMBER
-from bridge.journals.shared.trigger.purged_keys import CopyDigest
+from bridge.journals.trigger.purged_keys import CopyDigest
 
 __all__ = ["DuplicateFilter", "PurgedEvents"]
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from bridge.journals.log.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.log.old_rows import OLD_ROWS_KEY, OldRows
 from bridge.journals.ports.start import StartRecord
-from bridge.journals.shared.log.numbering import NUMBERING_KEY, Numbering
-from bridge.journals.shared.log.old_rows import OLD_ROWS_KEY, OldRows
 from bridge.logs import get_logger
 
 __all__ = ["LOG_GAP_KEY", "UNREAD_KEY", "log_start_record", "unread_flag", "warn_of_gap"]
