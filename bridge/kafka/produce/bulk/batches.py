@@ -13,7 +13,7 @@ from struct import Struct
 from typing import Any, NamedTuple
 
 from aiokafka import codec
-from aiokafka.record.util import calc_crc32c
+from google_crc32c import value as crc32c
 
 from bridge.clock import wall_clock_ms
 from bridge.kafka.client.offsets import PartitionId
@@ -83,7 +83,7 @@ class RecordBatch(NamedTuple):
         head = _HEAD.pack(self.attributes, self.size - 1, *times, *producer, self.size)
         checked = b"".join((head, self.records))
         length = _FRAME.size - _BEFORE_LENGTH_ENDS + len(checked)
-        return _FRAME.pack(0, length, -1, _MAGIC, calc_crc32c(checked)) + checked
+        return _FRAME.pack(0, length, -1, _MAGIC, crc32c(checked)) + checked
 
 
 class PendingRecords:

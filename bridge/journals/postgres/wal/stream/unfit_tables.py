@@ -24,10 +24,8 @@ def rows_of_members(
     complete = [row for row in found if not isinstance(row.types, str)]
     events, taken = _converted(converter, decoder, complete) if complete else ([], 0)
     count = len(found) if taken == len(complete) else found.index(complete[taken])
-    events += [
-        _unfit(decoder, row, row.types) for row in found[:count] if isinstance(row.types, str)
-    ]
-    return sorted(events, key=attrgetter("place")), count
+    unfit = [_unfit(decoder, row, row.types) for row in found[:count] if isinstance(row.types, str)]
+    return sorted([*events, *unfit], key=attrgetter("place")), count
 
 
 def _converted(
