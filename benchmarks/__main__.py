@@ -15,8 +15,9 @@ from benchmarks.harness.broker_warm_up import warm_up_brokers
 from benchmarks.harness.chart import draw_chart
 from benchmarks.harness.kept_rows import measure_kept_rows
 from benchmarks.harness.latency import measure_latency
-from benchmarks.harness.ordinary_use import measure_ordinary_use
-from benchmarks.harness.outbox import PlainOutbox, TimedOutbox, Workload
+from benchmarks.harness.ordinary_use import measure_busy_use, measure_quiet_use
+from benchmarks.harness.outbox import PlainOutbox, SingleRowOutbox, TimedOutbox, Workload
+from benchmarks.harness.parts import PART_NAMES, PARTS, chosen_parts
 from benchmarks.harness.publishers import Deploy, deploy_bridge, deploy_debezium, start_worker
 from benchmarks.harness.report import (
     DATABASE_COST,
@@ -28,7 +29,14 @@ from benchmarks.harness.report import (
     ratios_table,
 )
 from benchmarks.harness.rounds import each_round, logged
-from benchmarks.harness.servers import MARIADB, POSTGRES, Database, start_database, start_kafka
+from benchmarks.harness.servers import (
+    MARIADB,
+    MYSQL,
+    POSTGRES,
+    Database,
+    start_database,
+    start_kafka,
+)
 from benchmarks.harness.sides import CLEANING, DEBEZIUM, SIDES, with_nothing_due
 from benchmarks.harness.trial import Trial, open_trial
 from benchmarks.writers import commit_rates_table
@@ -37,19 +45,9 @@ from tests.services import KafkaBroker
 __all__: list[str] = []
 
 _Measure = Callable[[Trial], tuple[float, ...]]
-_PARTS = (
-    "drain",
-    "latency",
-    "ordinary",
-    "numbered",
-    "not-due",
-    "replicated",
-    "writers",
-    "debezium",
-)
 _WARM_UP_RATE = 3_000
 """Rows per second in small transactions, which take other paths through the JVMs than a drain."""
-
+_TIMED_PARTS = ("latency", "quiet", "busy", "replicated")
 
 _WRITERS_ROUNDS = 25
 _INSTALLS = {
@@ -72,43 +70,74 @@ def main() -> None:
     print(f"\n{clean_up_table(comparisons)}")
     if options.chart:
         options.chart.write_text(draw_chart(comparisons), encoding="utf-8")
-    if "writers" not in options.skip:
-        installs = {name: one for name, one in _INSTALLS.items() if _sides_of(name, options)}
+    installs = {name: one for name, one in _INSTALLS.items() if "writers" in _parts(name, options)}
+    if installs:
         print(f"\n{commit_rates_table(installs, _WRITERS_ROUNDS, PlainOutbox())}")
 
 
 def _comparisons(options: argparse.Namespace) -> Iterator[Comparison]:
-    products = [product for product in (POSTGRES, MARIADB) if _sides_of(product, options)]
-    drain = partial(measure_drain, rows=options.rows)
-    latency = partial(measure_latency, rate=options.rate, seconds=options.seconds)
-    ordinary = partial(measure_ordinary_use, seconds=options.ordinary_seconds)
-    parts: dict[str, _Measure] = {"drain": drain, "latency": latency, "ordinary": ordinary}
-    measures = [measure for part, measure in parts.items() if part not in options.skip]
-    emptying = partial(measure_emptying, rows=options.rows)
-    with_clean_up = [emptying if measure is drain else measure for measure in measures]
-    with _warm_kafka(1, options) as kafka:
-        for product in products:
-            with _open_bench(product, kafka, options) as bench:
-                yield Comparison(product, 1, bench.compare(PlainOutbox(), measures, with_clean_up))
-                if product == POSTGRES and "numbered" not in options.skip:
-                    figures = bench.compare(Workload(), [drain])
-                    yield Comparison(product, 1, figures, "sequence numbers")
-                if "not-due" not in options.skip and (pair := _pair_with_nothing_due(bench)):
-                    both = [measure for measure in measures if measure is not ordinary]
-                    both.append(partial(measure_kept_rows, rows=options.rows))
-                    figures = replace(bench, sides=pair).compare(TimedOutbox(), both, both)
-                    yield Comparison(product, 1, figures, "no row due")
-    if "replicated" not in options.skip and POSTGRES in products:
+    on_one_broker = {
+        product: parts
+        for product in (POSTGRES, MARIADB, MYSQL)
+        if (parts := _parts(product, options) - {"replicated", "writers"})
+    }
+    if on_one_broker:
+        with _warm_kafka(1, options) as kafka:
+            for product, parts in on_one_broker.items():
+                with _open_bench(product, kafka, options) as bench:
+                    yield from _comparisons_on(bench, product, parts, options)
+    if "replicated" in _parts(POSTGRES, options):
+        latency = partial(measure_latency, rate=options.rate, seconds=options.seconds)
         with _warm_kafka(3, options) as kafka, _open_bench(POSTGRES, kafka, options) as bench:
             yield Comparison(POSTGRES, 3, bench.compare(PlainOutbox(), [latency]))
+
+
+def _comparisons_on(
+    bench: _Bench, product: str, parts: set[str], options: argparse.Namespace
+) -> Iterator[Comparison]:
+    drain = partial(measure_drain, rows=options.rows)
+    latency = partial(measure_latency, rate=options.rate, seconds=options.seconds)
+    headline: dict[str, _Measure] = {
+        "drain": drain,
+        "latency": latency,
+        "quiet": partial(measure_quiet_use, seconds=options.ordinary_seconds),
+        "busy": partial(measure_busy_use, seconds=options.ordinary_seconds),
+    }
+    if measures := [measure for part, measure in headline.items() if part in parts]:
+        emptying = partial(measure_emptying, rows=options.rows)
+        with_clean_up = [emptying if measure is drain else measure for measure in measures]
+        yield Comparison(product, 1, bench.compare(PlainOutbox(), measures, with_clean_up))
+    if "single" in parts:
+        single = partial(measure_drain, rows=options.single_rows)
+        if options.warm_ups:  # the code for each transaction has hardly run so far
+            bench.warm_up(SingleRowOutbox(), single)
+        figures = bench.compare(SingleRowOutbox(), [single], [single])
+        yield Comparison(product, 1, figures, "one row in each transaction")
+    if "numbered" in parts:
+        yield Comparison(product, 1, bench.compare(Workload(), [drain]), "sequence numbers")
+    if "not-due" in parts and (pair := _pair_with_nothing_due(bench)):
+        both = [measure for measure in measures if measure in (drain, latency)]
+        both.append(partial(measure_kept_rows, rows=options.rows))
+        figures = replace(bench, sides=pair).compare(TimedOutbox(), both, both)
+        yield Comparison(product, 1, figures, "no row due")
+
+
+def _parts(product: str, options: argparse.Namespace) -> set[str]:
+    if not _sides_of(product, options):
+        return set()
+    return chosen_parts(product, options.parts, options.skip)
 
 
 def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
     add = parser.add_argument
     add("--only", nargs="+", choices=SIDES, default=list(SIDES), help="orderings of bridge")
-    add("--skip", nargs="+", choices=_PARTS, default=[], action="extend", help="parts to leave out")
+    names = {"nargs": "+", "metavar": "PART[:DATABASE]"}
+    add("--parts", **names, choices=PART_NAMES, default=list(PARTS), help=", ".join(PARTS))
+    skippable = [*PART_NAMES, "debezium"]
+    add("--skip", **names, choices=skippable, default=[], action="extend", help="or `debezium`")
     add("--rows", type=int, default=200_000, help="backlog to drain")
+    add("--single-rows", type=int, default=100_000, help="the same, with a transaction each")
     add("--rounds", type=int, default=3, help="measurements of each side")
     add("--warm-ups", type=int, default=3, help="drains that are not measured")
     add("--broker-warm-up", type=int, default=60, help="seconds of small transactions")
@@ -128,7 +157,8 @@ def _warm_kafka(brokers: int, options: argparse.Namespace) -> Iterator[KafkaBrok
 
 
 def _sides_of(product: str, options: argparse.Namespace) -> dict[str, Deploy]:
-    chosen = {name: SIDES[name] for name in options.only if SIDES[name].product == product}
+    family = MARIADB if product == MYSQL else product
+    chosen = {name: SIDES[name] for name in options.only if SIDES[name].product == family}
     return {name: partial(deploy_bridge, side.journal) for name, side in chosen.items()}
 
 
@@ -144,6 +174,11 @@ class _Bench:
     def run(self, side: str, workload: Workload, measure: _Measure) -> tuple[float, ...]:
         with open_trial(self.database, self.kafka, self.sides[side], workload) as trial:
             return measure(trial)
+
+    def warm_up(self, workload: Workload, measure: _Measure) -> None:
+        """Only the JVMs stay warm: each of bridge's measurements has a new process."""
+        first = next(iter(self.sides))
+        logged(f"warm-up, {first}", partial(self.run, first, workload, measure))
 
     def compare(
         self,
@@ -178,16 +213,15 @@ def _open_bench(product: str, kafka: KafkaBroker, options: argparse.Namespace) -
         sides = _sides_of(product, options)
         if "debezium" not in options.skip:
             worker = running.enter_context(start_worker(product, kafka.bootstrap_servers))
-            sides = {DEBEZIUM: partial(deploy_debezium, worker), **sides}
-        bench, first = _Bench(database, kafka, sides, options.rounds), next(iter(sides))
-        # Only the JVMs stay warm: each of bridge's measurements has a new process.
+            sides = {DEBEZIUM: partial(deploy_debezium, worker, product), **sides}
+        bench = _Bench(database, kafka, sides, options.rounds)
         rows = options.rows // len(kafka.pids)
         warm_ups: list[_Measure] = [partial(measure_drain, rows=rows)] * options.warm_ups
-        if warm_ups:
+        if warm_ups and not _parts(product, options).isdisjoint(_TIMED_PARTS):
             seconds = 3 * options.seconds
             warm_ups.append(partial(measure_latency, rate=_WARM_UP_RATE, seconds=seconds))
         for measure in warm_ups:
-            logged(f"warm-up, {first}", partial(bench.run, first, PlainOutbox(), measure))
+            bench.warm_up(PlainOutbox(), measure)
         yield bench
 
 

@@ -5,7 +5,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from benchmarks.harness.outbox import fill, open_cursor
+from benchmarks.harness.outbox import open_cursor
 from benchmarks.harness.trial import Trial, Watchdog
 from benchmarks.usage import cpu_seconds, peak_mb
 
@@ -101,7 +101,7 @@ def _sample_drain(
     trial: Trial, rows: int, meanwhile: Callable[[], None] = lambda: None
 ) -> list[Sample]:
     trial.publisher.stop()
-    fill(trial.url, trial.workload, range(trial.first_row, trial.first_row + rows))
+    trial.workload.write_backlog(trial.url, range(trial.first_row, trial.first_row + rows))
     period_s = max(_SAMPLE_S, _SAMPLE_S_PER_PARTITION * len(trial.topics.partitions))
     samples = [Sample(time.monotonic(), 0.0, trial.topics.stable_offsets())]
     least_sum = sum(samples[0].offsets) + rows

@@ -12,7 +12,7 @@ from benchmarks.harness.outbox import open_cursor
 from benchmarks.harness.trial import Trial
 from benchmarks.usage import cpu_seconds, thread_seconds
 
-__all__ = ["OrdinaryUse", "measure_ordinary_use"]
+__all__ = ["measure_busy_use", "measure_quiet_use"]
 
 _EVENTS_PER_S = 20
 _SETTLING_S = 0.5
@@ -25,10 +25,9 @@ WHERE datname = current_database() AND backend_type IN ('client backend', 'walse
 _MARIADB_SESSIONS = "SELECT tid FROM information_schema.processlist WHERE id <> CONNECTION_ID()"
 
 
-class OrdinaryUse(NamedTuple):
-    """Percent of one core, and the median latency.
+class QuietUse(NamedTuple):
+    """Percent of one core, and the median latency, at 20 events a second.
 
-    `idle` has no events, `quiet` has 20 a second, and `busy` adds updates of another table.
     `database` is the publisher's sessions, including the one that sends the log.
     """
 
@@ -36,6 +35,11 @@ class OrdinaryUse(NamedTuple):
     quiet_relay: float
     quiet_broker: float
     quiet_p50_ms: float
+
+
+class BusyUse(NamedTuple):
+    """The same figures: `busy` adds updates of another table, and `idle` has no writes at all."""
+
     busy_database: float
     busy_relay: float
     busy_broker: float
@@ -45,14 +49,18 @@ class OrdinaryUse(NamedTuple):
     idle_broker: float
 
 
-def measure_ordinary_use(trial: Trial, seconds: int) -> OrdinaryUse:
+def measure_quiet_use(trial: Trial, seconds: int) -> QuietUse:
+    """Measure for so long, and check that each row arrives once."""
+    figures: list[float] = []
+    commits = _at_random_times(_settle(trial), seconds)
+    latency = timed_commits(trial, commits, _SETTLING_S, partial(_metered, trial, figures))
+    return QuietUse(*figures, latency.p50_ms)
+
+
+def measure_busy_use(trial: Trial, seconds: int) -> BusyUse:
     """Measure each load for so long, and check that each row arrives once."""
     figures: list[float] = []
     metered = partial(_metered, trial, figures)
-    first = range(trial.first_row, trial.first_row + 2)
-    timed_commits(trial, [Commit(1.0, first)], 0)  # the publisher opens its last connections
-    quiet = _at_random_times(first.stop, seconds)
-    figures.append(timed_commits(trial, quiet, _SETTLING_S, metered).p50_ms)
 
     @contextmanager
     def updating() -> Iterator[None]:
@@ -62,11 +70,18 @@ def measure_ordinary_use(trial: Trial, seconds: int) -> OrdinaryUse:
             updates.result()
 
     _create_other_table(trial.url)
-    busy = _at_random_times(quiet[-1].rows.stop, seconds)
+    busy = _at_random_times(_settle(trial), seconds)
     figures.append(timed_commits(trial, busy, _SETTLING_S, updating).p50_ms)
     with metered():
         time.sleep(seconds)
-    return OrdinaryUse(*figures)
+    return BusyUse(*figures)
+
+
+def _settle(trial: Trial) -> int:
+    """Let the publisher open its last connections; return the number of the next row."""
+    first = range(trial.first_row, trial.first_row + 2)
+    timed_commits(trial, [Commit(1.0, first)], 0)
+    return first.stop
 
 
 def _at_random_times(first_row: int, seconds: int) -> list[Commit]:

@@ -2,12 +2,14 @@
 
 import random
 import sqlite3
+import sys
 import time
 import uuid
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from itertools import batched
 from typing import Any, ClassVar
 
 import psycopg
@@ -17,6 +19,7 @@ from tests.services.mysql import connect_mysql
 __all__ = [
     "LAYOUT",
     "PlainOutbox",
+    "SingleRowOutbox",
     "TimedOutbox",
     "Workload",
     "create_table",
@@ -39,6 +42,13 @@ _NUMBER = slice(8, 18)
 """With one of its quotes: jsonb prints a space before them."""
 _FILL_TRANSACTION_ROWS = 1_000
 _FILL_WRITERS = 2
+
+_POSTGRES_LOOP = """DO $$ BEGIN
+  FOR n IN {first} .. {last} BY {step} LOOP {insert}; COMMIT; END LOOP;
+END $$"""
+_MYSQL_LOOP = """CREATE PROCEDURE fill(n bigint, last bigint, step int)
+WHILE n <= last DO {insert}; SET n = n + step; END WHILE"""
+_MYSQL_DURABILITY = "SET GLOBAL sync_binlog = {0}, GLOBAL innodb_flush_log_at_trx_commit = {0}"
 
 
 @dataclass(frozen=True)
@@ -79,14 +89,23 @@ class Workload:
         columns = "persistence_id, sequence_nr, payload, tags, timestamp"
         return f"INSERT INTO events ({columns}) VALUES {','.join(rows)}"
 
+    def write_backlog(self, url: str, numbers: range) -> None:
+        """Insert the rows with these numbers, as fast as possible."""
+        fill(url, self, numbers)
+
 
 @dataclass(frozen=True)
 class PlainOutbox(Workload):
-    """Rows of the outbox table in Debezium's manual, which has no sequence number and no time."""
+    """Rows of the outbox table in Debezium's manual, which has no sequence number and no time.
+
+    By default each row has a new key, so that no cache of keys helps.
+    """
 
     table: ClassVar[str] = "outbox"
     layout: ClassVar[str] = "debezium-outbox"
     routed: ClassVar[tuple[str, str, str]] = ("id", "aggregateid", "aggregatetype")
+
+    entities: int = sys.maxsize
 
     def prepare(self, url: str) -> None:
         types = ("uuid", "jsonb") if url.startswith("postgresql") else ("char(36)", "json")
@@ -99,15 +118,53 @@ class PlainOutbox(Workload):
         """Each statement writes to any one of them."""
         return [self.table]
 
+    def payload(self, number: int) -> str:
+        """Return a row's JSON document, whose start `row_number` can read."""
+        return payload_of(number)
+
     def insert(self, numbers: Iterable[int]) -> str:
         tags = self.tags
         rows = (
             f"('{uuid.uuid4()}','{tags[n % self.topics]}','order-{n % self.entities}','Placed',"
-            f"'{payload_of(n)}')"
+            f"'{self.payload(n)}')"
             for n in numbers
         )
         columns = "id, aggregatetype, aggregateid, type, payload"
         return f"INSERT INTO {random.choice(self.tables)} ({columns}) VALUES {','.join(rows)}"
+
+
+@dataclass(frozen=True)
+class SingleRowOutbox(PlainOutbox):
+    """The plain table with one row in each transaction, which is what applications write.
+
+    The server runs the loop, and does not wait for its disk meanwhile.
+    """
+
+    def write_backlog(self, url: str, numbers: range) -> None:
+        shares = [numbers[writer::_FILL_WRITERS] for writer in range(_FILL_WRITERS)]
+        if url.startswith("postgresql"):
+            _run_at_once(url, map(self._postgres_loop, shares))
+            return
+        with open_cursor(url) as cursor:
+            cursor.execute("SET sql_log_bin = 0")  # the publishers get nothing but the rows
+            cursor.execute(_MYSQL_LOOP.format(insert=self._insert_of_n("UUID()", "{}")))
+            cursor.execute(_MYSQL_DURABILITY.format(0))
+            _run_at_once(url, ([f"CALL fill({s[0]}, {s[-1]}, {s.step})"] for s in shares))
+            cursor.execute(_MYSQL_DURABILITY.format(1))
+
+    def _postgres_loop(self, numbers: range) -> list[str]:
+        insert = self._insert_of_n("gen_random_uuid()", "{}::jsonb")
+        loop = _POSTGRES_LOOP.format(
+            first=numbers[0], last=numbers[-1], step=numbers.step, insert=insert
+        )
+        return ["SET synchronous_commit = off", loop]
+
+    def _insert_of_n(self, new_id: str, as_json: str) -> str:
+        """Return the statement for the row whose number is in the variable `n`."""
+        start, _, end = _PAYLOAD.partition("%09d")
+        payload = as_json.format(f"CONCAT('{start}', LPAD(CONCAT(n), 9, '0'), '{end}')")
+        tag, key = f"CONCAT('orders', n % {self.topics})", f"CONCAT('order-', n % {self.entities})"
+        return f"INSERT INTO {self.table} VALUES ({new_id}, {tag}, {key}, 'Placed', {payload})"
 
 
 @dataclass(frozen=True)
@@ -156,11 +213,20 @@ def create_table(url: str) -> None:
 def fill(url: str, workload: Workload, numbers: range) -> None:
     """Insert rows in transactions of 1,000. Each entity has one writer, which keeps its order."""
 
-    def write(writer: int) -> None:
-        own = [n for n in numbers if n % workload.entities % _FILL_WRITERS == writer]
+    def inserts(writer: int) -> Iterator[str]:
+        own = (n for n in numbers if n % workload.entities % _FILL_WRITERS == writer)
+        return map(workload.insert, batched(own, _FILL_TRANSACTION_ROWS, strict=False))
+
+    _run_at_once(url, map(inserts, range(_FILL_WRITERS)))
+
+
+def _run_at_once(url: str, writers: Iterable[Iterable[str]]) -> None:
+    """Run the statements of each writer in a session of its own."""
+
+    def run(statements: Iterable[str]) -> None:
         with open_cursor(url) as cursor:
-            for start in range(0, len(own), _FILL_TRANSACTION_ROWS):
-                cursor.execute(workload.insert(own[start : start + _FILL_TRANSACTION_ROWS]))
+            for statement in statements:
+                cursor.execute(statement)
 
     with ThreadPoolExecutor(_FILL_WRITERS) as pool:
-        list(pool.map(write, range(_FILL_WRITERS)))
+        list(pool.map(run, writers))

@@ -10,10 +10,11 @@ from typing import Protocol
 from ruamel.yaml import YAML
 
 from benchmarks.harness.outbox import Workload
-from benchmarks.harness.servers import MARIADB, POSTGRES
+from benchmarks.harness.servers import MARIADB, MYSQL, POSTGRES
 from tests.hostile.relays import Bridge, Relay
 from tests.services.debezium import (
     MARIADB_PLUGIN,
+    MYSQL_PLUGIN,
     POSTGRES_PLUGIN,
     ConnectWorker,
     exactly_once_worker,
@@ -160,14 +161,14 @@ class _Connector:
 
 def start_worker(product: str, bootstrap_servers: str) -> AbstractContextManager[ConnectWorker]:
     """Run a Kafka Connect worker with Debezium's connector for a database product."""
-    plugin = {POSTGRES: POSTGRES_PLUGIN, MARIADB: MARIADB_PLUGIN}[product]
+    plugin = {POSTGRES: POSTGRES_PLUGIN, MARIADB: MARIADB_PLUGIN, MYSQL: MYSQL_PLUGIN}[product]
     return exactly_once_worker(bootstrap_servers, plugin, _JAVA_OPTIONS)
 
 
 @contextmanager
-def deploy_debezium(worker: ConnectWorker, pipeline: Pipeline) -> Iterator[Publisher]:
+def deploy_debezium(worker: ConnectWorker, product: str, pipeline: Pipeline) -> Iterator[Publisher]:
     """Configure a tuned connector with the outbox event router."""
-    on_postgres, workload = pipeline.url.startswith("postgresql"), pipeline.workload
+    on_postgres, workload = product == POSTGRES, pipeline.workload
     schema = "public" if on_postgres else database_of(pipeline.url)
     routed = zip(_ROUTER_KEYS, workload.routed, strict=True)
     options = {
@@ -176,6 +177,8 @@ def deploy_debezium(worker: ConnectWorker, pipeline: Pipeline) -> Iterator[Publi
         "table.include.list": f"{schema}.{workload.table}",
         "transforms.outbox.route.topic.replacement": f"{pipeline.name}.${{routedByValue}}",
     }
+    if product == MYSQL:
+        options["connector.class"] = "io.debezium.connector.mysql.MySqlConnector"
     config = (outbox_connector if on_postgres else mariadb_outbox_connector)(pipeline.url, options)
     connector = _Connector(worker, pipeline.name, config)
     yield connector

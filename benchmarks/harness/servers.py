@@ -15,16 +15,28 @@ from tests.services import (
 from tests.services.kafka import local_kafka
 from tests.services.mysql import READABLE_LOG
 
-__all__ = ["MARIADB", "POSTGRES", "Database", "outbox_database", "start_database", "start_kafka"]
+__all__ = [
+    "MARIADB",
+    "MYSQL",
+    "POSTGRES",
+    "Database",
+    "outbox_database",
+    "start_database",
+    "start_kafka",
+]
 
 POSTGRES = "PostgreSQL"
 MARIADB = "MariaDB"
+MYSQL = "MySQL"
 
 Database = PostgresServer | MysqlServer
 
 # The backlog fits into the buffers, and writing it forces no checkpoint.
 _POSTGRES_SETTINGS = {"shared_buffers": "512MB", "max_wal_size": "4GB"}
-_MARIADB_SETTINGS = {"innodb-buffer-pool-size": "512M", "innodb-log-file-size": "512M"}
+_INNODB_SETTINGS = {
+    MARIADB: {"innodb-buffer-pool-size": "512M", "innodb-log-file-size": "512M"},
+    MYSQL: {"innodb-buffer-pool-size": "512M", "innodb-redo-log-capacity": "512M"},
+}
 # With a small young generation, the broker's collector pauses for more than 1 % of a latency run.
 # Its pauses are then the p99 of every side.
 _KAFKA_JAVA_OPTIONS = ("-Xms1536m", "-Xmx1536m", "-Xmn1g", "-XX:+UseG1GC", "-XX:+AlwaysPreTouch")
@@ -34,8 +46,8 @@ def start_database(product: str, settings: Mapping[str, str] | None = None) -> D
     """Start a server whose log is readable, unless `settings` says otherwise."""
     if product == POSTGRES:
         return resolve_postgres(disposable=True).start({**_POSTGRES_SETTINGS, **(settings or {})})
-    start = resolve_mysql("mariadb", disposable=True).start
-    return start({**_MARIADB_SETTINGS, **READABLE_LOG, **(settings or {})})
+    start = resolve_mysql(product.lower(), disposable=True).start
+    return start({**_INNODB_SETTINGS[product], **READABLE_LOG, **(settings or {})})
 
 
 def start_kafka(brokers: int) -> KafkaBroker:

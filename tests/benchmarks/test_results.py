@@ -8,7 +8,15 @@ import pytest
 from benchmarks.harness.backlog import Drain, Sample, drain_of
 from benchmarks.harness.chart import draw_chart
 from benchmarks.harness.latency import Latency
-from benchmarks.harness.outbox import Workload, create_table, fill, open_cursor, row_number
+from benchmarks.harness.outbox import (
+    PlainOutbox,
+    Workload,
+    create_table,
+    fill,
+    open_cursor,
+    row_number,
+)
+from benchmarks.harness.parts import PARTS, chosen_parts
 from benchmarks.harness.report import Comparison, figures_table, ratios_table
 from benchmarks.harness.rounds import alternate
 from benchmarks.writers import _writers
@@ -40,6 +48,22 @@ def test_rows_have_200_bytes_and_consecutive_sequence_numbers(tmp_path) -> None:
         rows = cursor.execute(query).fetchall()
     found = [(number, len(payload), row_number(payload.encode())) for number, payload in rows]
     assert found == [(1, 200, 7), (2, 200, 1_007), (3, 200, 2_007)]
+
+
+def test_each_row_of_the_plain_table_has_a_new_key(tmp_path) -> None:
+    url, workload = f"sqlite:///{tmp_path}/outbox.db", PlainOutbox()
+    workload.prepare(url)
+    workload.write_backlog(url, range(25_000))
+    with open_cursor(url) as cursor:
+        counts = cursor.execute("SELECT count(*), count(DISTINCT aggregateid) FROM outbox")
+        assert counts.fetchone() == (25_000, 25_000)
+
+
+def test_a_part_is_chosen_for_all_its_databases_or_for_one() -> None:
+    wanted = ["drain", "single:MySQL", "quiet"]
+    assert chosen_parts("PostgreSQL", wanted, []) == {"drain", "quiet"}
+    assert chosen_parts("MariaDB", wanted, ["quiet:MariaDB"]) == {"drain"}
+    assert chosen_parts("MySQL", wanted, []) == chosen_parts("MySQL", PARTS, []) == {"single"}
 
 
 def test_a_drain_leaves_out_the_start_and_the_transaction_markers() -> None:
