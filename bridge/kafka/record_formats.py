@@ -5,7 +5,6 @@ from functools import partial
 
 from bridge.config import Config
 from bridge.config.shape import shape_of
-from bridge.core.model.partitioners import KEY_HASHES
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.layouts import reference
@@ -84,8 +83,7 @@ def formatter_of(
         record_format = ShapedFormat(shape_of(records.value, records.headers, layout, source))
     elif not transforms:
         return None
-    key_hash = KEY_HASHES[config.topics_of(journal).partitioner]
-    return Formatter(source, record_format, transforms, key_hash)
+    return Formatter(source, record_format, transforms)
 
 
 def payload_decoder(config: Config) -> PayloadDecoder:

@@ -157,7 +157,7 @@ class ParkingRecords:
             (readable, b"", whole if not payload else "omitted"),
             (bare, b"", whole if not payload else "omitted"),
         ):
-            _, _, headers, _ = self._headers.envelope(event)
+            headers = self._headers.of_row(event)
             about = [
                 (REASON_HEADER, _text(truncate_text(reason))),
                 (SIZE_HEADER, str(size)),

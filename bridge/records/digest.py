@@ -35,17 +35,19 @@ def row_digests(row: JournalRow) -> tuple[int, int]:
 
 def digest_header(stored: JournalRow, value: bytes | None) -> Header:
     """Return the header with which a formatted `value` has the digests of the raw record."""
-    payload, event_type = row_digests(stored)
-    return DIGEST_HEADER, _DIGESTS.pack(payload ^ crc32(value or b""), event_type).hex()
+    [text] = digest_texts([stored.payload], [stored.event_type], [value])
+    return DIGEST_HEADER, text
 
 
 def digest_texts(
-    payloads: Sequence[bytes], event_types: Sequence[str | None], values: Sequence[bytes]
+    payloads: Sequence[bytes | None],
+    event_types: Sequence[str | None],
+    values: Sequence[bytes | None],
 ) -> list[str]:
     """Return the value of `digest_header` for each row of a block."""
     type_digests = {name: _type_digest(name) for name in set(event_types)}
     return [
-        _DIGESTS.pack(_START(sha256(payload).digest())[0] ^ crc32(value), type_digests[name]).hex()
+        _DIGESTS.pack(_payload_digest(payload) ^ crc32(value or b""), type_digests[name]).hex()
         for payload, name, value in zip(payloads, event_types, values, strict=True)
     ]
 

@@ -1,29 +1,35 @@
-"""Encode a row as one record per topic, computing its partition and size in advance."""
+"""Encode a block of rows as one record for each row and topic; a single row is a block of one.
 
-from collections.abc import Callable, Mapping, Sequence
+Each rule looks at whole columns. If a row breaks one before it is formatted, the block is halved
+until that row is alone. A format must see each record only once, so the later rules name records.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
-from math import lcm
-from operator import attrgetter, mul
-from typing import Literal
+from functools import lru_cache
+from itertools import accumulate, chain, compress, count, pairwise, repeat
+from operator import getitem
+from typing import Literal, NamedTuple, cast
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, Targets
+from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow, Targets, single_rows
 from bridge.errors import shortened
 from bridge.records.digest import digest_header
-from bridge.records.formats.base import UnencodableError
-from bridge.records.formats.formatter import BlockError, Formatter
+from bridge.records.formats.formatter import Formatter
 from bridge.records.headers import (
     APPENDED_HEADER_BYTES,
-    HEADER_FRAME,
     LATE_HEADER,
     HeaderFactory,
     HeaderNameError,
+    LastHeaders,
 )
-from bridge.records.json_null import JSON_NULL, is_json_null
-from bridge.records.lazy_records import LazyRecords
-from bridge.records.outbound import OutboundRecord, new_record
+from bridge.records.json_null import is_json_null
+from bridge.records.outbound import OutboundRecord
+from bridge.records.partitioning import partitions_of
+from bridge.records.record_block import RecordBlock, RecordsByRow
+from bridge.records.record_bytes import batch_size, record_fields
 from bridge.records.topic_names import TopicNames
 from bridge.records.user_headers import all_with_user_headers
 
@@ -38,18 +44,13 @@ __all__ = [
     "with_records",
 ]
 
-_BATCH_OVERHEAD = 61
-"""The size of a record batch's header in Kafka's message format 2."""
-
-_OVERHEAD = _BATCH_OVERHEAD + 34
-"""Adds the maximum size of a record's own fields: lengths, attributes, deltas, header count."""
-
 SEND_TIME = 0
 """The timestamp that the producer replaces with the current time."""
 
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
-_TAGS = attrgetter("tags")
+_CACHED_TOPICS = 1_024
+_NULL_PAYLOAD = "its payload is NULL, which is a deletion only in topics.compacted"
 _NO_TOPIC = (
     "it has no topic, because `columns.tags_column` is NULL or empty in its row. `topics.all` "
     "gives such rows a topic, to which `bridge cursors reanchor` then adds all older rows; "
@@ -94,14 +95,6 @@ class TopicFacts:
         unlimited = min(self.timestamp_before_max_ms, self.timestamp_after_max_ms) >= _INT64_MAX
         return not self.append_time and (self.retention_ms >= 0 or not unlimited)
 
-    def accepted_times(self, now_ms: int) -> tuple[int, int]:
-        """Return the first and the last positive timestamp for which there is no `refusal`."""
-        if self.append_time:
-            return 1, _INT64_MAX
-        kept_ms = self.retention_ms if self.retention_ms >= 0 else _INT64_MAX
-        first = max(1, now_ms - min(kept_ms, self.timestamp_before_max_ms))
-        return first, min(_INT64_MAX, now_ms + self.timestamp_after_max_ms)
-
     def refusal(self, timestamp_ms: int, now_ms: int) -> str | None:
         """Return why the topic would reject or delete a record with this timestamp, or None."""
         if self.append_time:
@@ -123,47 +116,80 @@ def unlimited_topic(name: str, partitions: int = 1) -> TopicFacts:
     return TopicFacts(name, "", partitions, 2**31 - 1, -1, _INT64_MAX, _INT64_MAX, append_time=True)
 
 
-# This runs for every event, and a named tuple's own constructor is twice as slow.
-_row: Callable[[tuple[object, ...]], EncodedRow[OutboundRecord]] = partial(
-    tuple.__new__, EncodedRow
-)
-
-
 _Tags = tuple[str, ...]
 
-_Target = tuple[TopicFacts, str, tuple[tuple[tuple[str, int]], ...], int, bool]
-"""A topic prepared for many rows: its settings and name, `((topic, partition),)` for each
-partition, the maximum record size, and whether its records get the event time.
 
-A plain tuple, which Python unpacks twice as fast as a named one.
-"""
+@dataclass(frozen=True, slots=True)
+class _Topic:
+    """A topic, prepared for many records.
 
-_Targets = tuple[_Target, ...] | str
+    Attributes:
+        targets: ``((topic, partition),)`` for each partition.
+        max_bytes: the size of the largest record.
+        has_event_times: its records get the event time.
+    """
+
+    facts: TopicFacts
+    name: str
+    targets: Sequence[Targets]
+    max_bytes: int
+    has_event_times: bool
+    is_compacted: bool
+
+
+_Route = tuple[_Topic, ...] | str
 """The topics of a list of tags, or why a row with these tags cannot be sent."""
 
 
-class _BlockTarget(dict[int, Targets]):
-    """The topics of a list of tags. It maps a key's hash, modulo `period`, to the partitions.
+class _Problem(NamedTuple):
+    """Why a row cannot be sent, worded to follow "cannot be sent: "; and its size in bytes."""
+
+    why: str
+    size: int
+    code: str | None = None
+
+
+class _UnsendableError(Exception):
+    """A row of a block cannot be sent."""
+
+    def __init__(self, why: str, size: int) -> None:
+        self.problem = _Problem(why, size)
+
+
+class _Copies:
+    """Each row once for each of its topics, in order.
 
     Attributes:
-        max_bytes, first_ms, last_ms: the sizes and the timestamps that need no further check.
-        event_times: the topics' answers to whether their records get the event time.
+        topics: that of each copy.
+        distinct: each of them at least once.
+        starts: the index of each row's first copy, and that after the last row's.
     """
 
-    def __init__(self, topics: Sequence[_Target], max_bytes: int, now_ms: int) -> None:
-        self._choices = [singles for _, _, singles, _, _ in topics]
-        self.period = lcm(*map(len, self._choices))
-        self.max_bytes = min([max_bytes, *(limit for _, _, _, limit, _ in topics)])
-        self.event_times = {event_times for *_, event_times in topics}
-        times = [facts.accepted_times(now_ms) for facts, *_, event_times in topics if event_times]
-        self.first_ms = max([1, *(first_ms for first_ms, _ in times)])
-        self.last_ms = min([_INT64_MAX, *(last_ms for _, last_ms in times)])
+    def __init__(self, tags: Sequence[_Tags], routes: Mapping[_Tags, tuple[_Topic, ...]]) -> None:
+        of_rows = list(map(routes.__getitem__, tags))
+        self.topics = list(chain.from_iterable(of_rows))
+        self.distinct = list(chain.from_iterable(routes.values()))
+        self.starts: Sequence[int] = range(len(tags) + 1)
+        self._rows: Sequence[int] = range(len(tags))
+        self._is_one_each = all(len(route) == 1 for route in routes.values())
+        if not self._is_one_each:
+            counts = list(map(len, of_rows))
+            self.starts = list(accumulate(counts, initial=0))
+            self._rows = list(chain.from_iterable(map(repeat, count(), counts, strict=False)))
 
-    def __missing__(self, key_hash: int) -> Targets:
-        singles = (choices[key_hash % len(choices)] for choices in self._choices)
-        found = tuple(partition for (partition,) in singles)
-        self[key_hash] = found
-        return found
+    def row_of(self, copy: int) -> int:
+        """Return the index of a copy's row."""
+        return self._rows[copy]
+
+    def pick[T](self, of_rows: Sequence[T]) -> Sequence[T]:
+        """Return a column of the rows as one of the copies."""
+        return of_rows if self._is_one_each else list(map(of_rows.__getitem__, self._rows))
+
+    def summed[T: (int, Targets)](self, of_copies: Sequence[T], nothing: T) -> Sequence[T]:
+        """Return a column of the copies as one of the rows."""
+        if self._is_one_each:
+            return of_copies
+        return [sum(of_copies[start:end], nothing) for start, end in pairwise(self.starts)]
 
 
 class RowEncoder:
@@ -178,7 +204,7 @@ class RowEncoder:
         event_times: give records the event time as their timestamp, not the time of publishing.
             ``auto`` does so in each topic that does not limit timestamps.
         formatter: rewrites the raw records; None publishes them as they are.
-        block_rows: the size of a block. One unusual row makes so many take the slow path.
+        block_rows: the most rows in a block. A transaction that is cut short ends with one.
         needs_topic: a row without tags cannot be sent, unless `names` excludes the empty tag.
     """
 
@@ -192,7 +218,7 @@ class RowEncoder:
         stored_in: str | None = None,
         event_times: bool | Literal["auto"] = True,
         formatter: Formatter | None = None,
-        block_rows: int = 250,
+        block_rows: int = 1_000,
         needs_topic: bool = False,
     ) -> None:
         # A missing tag is no fault if the configuration gives such rows a topic, or excludes them.
@@ -202,10 +228,9 @@ class RowEncoder:
         self._formatter = formatter
         self._event_times = event_times
         self._limits = limits
-        self._max_payload_bytes = limits.payload_bytes
         self._stored_in = f"; it is read from {stored_in}" if stored_in else ""
         self._names = names
-        self._headers = HeaderFactory(source, names.key_hash)
+        self._headers = HeaderFactory(source)
         self._reserved = APPENDED_HEADER_BYTES if late else 0
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:
@@ -214,118 +239,62 @@ class RowEncoder:
 
     def topic_lists(self, rows: Sequence[JournalRow]) -> list[tuple[str, ...]]:
         """Return the rows' topics, with one tuple per distinct set of tags, in row order."""
-        found = {row.tags: None for row in rows if type(row) is not UnreadableRow}
+        found = dict.fromkeys(Rows.of(rows).readable().tags)
         return [self._names.of_tags(tags) for tags in found if not self._tags_problem(tags)]
 
     def encode(
         self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str], now_ms: int
     ) -> list[EncodedRow[OutboundRecord]]:
-        """Encode rows in order. A row that cannot be sent has the reason in `problem`.
-
-        Args:
-            topics: the settings of each of the rows' topics, or why the topic cannot be used.
-        """
-        return self._encode_each(all_with_user_headers(rows), self._prepare(rows, topics), now_ms)
+        """Like `encode_page`, but return each row by itself."""
+        return single_rows(self.encode_page(rows, topics, now_ms))
 
     def encode_page(
         self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str], now_ms: int
     ) -> list[Encoded[OutboundRecord]]:
-        """Like `encode`, but return the rows that can be sent in blocks, which is much faster."""
-        prepared = self._prepare(rows, topics)
-        rows = all_with_user_headers(rows)
-        targets = {tags: self._block_target(found, now_ms) for tags, found in prepared.items()}
+        """Encode rows in order, as blocks. A row that cannot be sent is single, with its `problem`.
+
+        Args:
+            topics: the settings of each of the rows' topics, or why the topic cannot be used.
+
+        Raises:
+            BridgeError: the schema registry failed.
+        """
+        page = all_with_user_headers(Rows.of(rows))
+        routes = {tags: self._route(tags, topics) for tags in set(page.tags)}
         encoded: list[Encoded[OutboundRecord]] = []
-        for at in range(0, len(rows), self._block_rows):
-            block_rows = rows[at : at + self._block_rows]
-            try:
-                if block := self._encode_block(block_rows, targets):
-                    encoded.append(block)
-                    continue
-                each = self._encode_each(block_rows, prepared, now_ms)
-            except BlockError as e:
-                each = [
-                    *self._encode_each(block_rows[: e.index], prepared, now_ms),
-                    self._unfit(block_rows[e.index], e.error),
-                    *self._encode_each(block_rows[e.index + 1 :], prepared, now_ms),
-                ]
-            # Rows that were encoded singly still travel as a block, unless one must be parked.
-            _, _, _, records, sizes, partitions, problems, *_ = zip(*each, strict=True)
-            if any(problems):
-                encoded += each
-            else:
-                encoded.append(EncodedBlock(block_rows, records, sizes, partitions))
+        for at in range(0, len(page), self._block_rows):
+            encoded += self._encode_block(page[at : at + self._block_rows], routes, now_ms)
         return encoded
 
-    def _prepare(
-        self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str]
-    ) -> dict[_Tags, _Targets]:
-        return {tags: self._targets(tags, topics) for tags in set(map(_TAGS, rows))}
+    # --- topics ------------------------------------------------------------------------------
 
-    def _block_target(self, targets: _Targets, now_ms: int) -> _BlockTarget | None:
-        if isinstance(targets, str):
-            return None
-        return _BlockTarget(targets, self._max_payload_bytes, now_ms)
+    def _route(self, tags: _Tags, topics: Mapping[str, TopicFacts | str]) -> _Route:
+        if problem := self._tags_problem(tags):
+            # A row that would go to no topic anyway is skipped, not parked.
+            return problem if self._names.routes(tags) else ()
+        if self._needs_topic and not tags:
+            return _NO_TOPIC
+        route = []
+        for name in self._names.of_tags(tags):
+            # Only unreadable rows have topics that were not looked up.
+            facts = topics.get(name, f"topic {name} is unknown")
+            if isinstance(facts, str):
+                return facts
+            route.append(self._prepared(name, facts))
+        return tuple(route)
 
-    def _encode_block(
-        self, rows: Sequence[JournalRow], targets: Mapping[_Tags, _BlockTarget | None]
-    ) -> EncodedBlock[OutboundRecord] | None:
-        """Return a block if each row is well within all limits. Raises `BlockError`.
+    def _prepared(self, name: str, facts: TopicFacts) -> _Topic:
+        is_auto = self._event_times == "auto"
+        return _Topic(
+            facts,
+            name,
+            targets=_targets_of(name, facts.partitions),
+            max_bytes=facts.max_message_bytes - self._reserved,
+            has_event_times=not facts.limits_time if is_auto else bool(self._event_times),
+            is_compacted=self._names.is_compacted(name),
+        )
 
-        This is the fast path: it checks whole columns, and builds no record. At any doubt it
-        returns None, and `_encode_one`, which has all the rules, decides about each row.
-        """
-        if (formatter := self._formatter) and not formatter.formats_blocks:
-            return None
-        columns = list(zip(*rows, strict=True))
-        _, _, payloads, tags, times, *_ = columns
-        distinct = set(tags)
-        used = {tags: target for tags in distinct if (target := targets[tags]) is not None}
-        has_unusable_topic = len(used) < len(distinct)
-        if has_unusable_topic or not all(payloads) or UnreadableRow in map(type, rows):
-            return None
-        if self._names.compacted and JSON_NULL in payloads:  # it may be a tombstone
-            return None
-        if (parts := self._headers.parts(columns)) is None:
-            return None
-        keys, hashes, kinds, header_sizes, metadata = parts
-        sizes = [
-            _OVERHEAD + len(key) + len(payload) + size
-            for key, payload, size in zip(keys, payloads, header_sizes, strict=True)
-        ]
-        largest, first_ms, last_ms = max(sizes), min(times), max(times)
-        for target in used.values():
-            if largest > target.max_bytes or first_ms < target.first_ms or last_ms > target.last_ms:
-                return None
-            if len(target.event_times) > 1:  # a block has one timestamp for a row's records
-                return None
-        partitions = [
-            target[key_hash % target.period]
-            for target, key_hash in zip(map(used.__getitem__, tags), hashes, strict=True)
-        ]
-        sent_ms: Sequence[int] = times
-        if untimed := {tags for tags, target in used.items() if False in target.event_times}:
-            sent_ms = [SEND_TIME if t in untimed else ms for t, ms in zip(tags, times, strict=True)]
-        records = LazyRecords(self._headers, rows, keys, kinds, partitions, sent_ms, metadata)
-        if formatter:
-            if (formatted := formatter.format_block(records)) is None:
-                return None
-            records, sizes = formatted, _formatted_sizes(formatted)
-            if max(sizes) > min(target.max_bytes for target in used.values()):
-                return None
-        sizes_in_all_topics = list(map(mul, sizes, map(len, partitions), strict=True))
-        return EncodedBlock(rows, records, sizes_in_all_topics, partitions)
-
-    def _encode_each(
-        self, rows: Sequence[JournalRow], prepared: Mapping[_Tags, _Targets], now_ms: int
-    ) -> list[EncodedRow[OutboundRecord]]:
-        return [
-            self._unreadable(row, prepared[row.tags])
-            if type(row) is UnreadableRow
-            else self._encode_one(row, prepared[row.tags], now_ms)
-            for row in rows
-        ]
-
-    def _tags_problem(self, tags: tuple[str, ...]) -> str | None:
+    def _tags_problem(self, tags: _Tags) -> str | None:
         if len(tags) > self._limits.tags:
             return f"its {len(tags)} tags exceed relay.max_tags={self._limits.tags}"
         try:
@@ -336,119 +305,189 @@ class RowEncoder:
             return f"topics.map lacks its tag {shortened(repr(tag))}"
         return None
 
-    def _unreadable(self, row: UnreadableRow, targets: _Targets) -> EncodedRow[OutboundRecord]:
-        if row.tags_known and not targets:
-            return _unrouted(row)
-        return self._unsendable(row, row.payload_bytes, row.reason)
+    def _has_compacted_topic(self, tags: _Tags) -> bool:
+        return any(map(self._names.is_compacted, self._names.of_tags(tags)))
 
-    def _unfit(self, row: JournalRow, error: UnencodableError) -> EncodedRow[OutboundRecord]:
-        key, _, _, headers_size = self._headers.envelope(row)
-        size = _OVERHEAD + len(key) + len(row.payload or b"") + headers_size
-        return self._unsendable(row, size, str(error), error.code)
+    # --- a block -----------------------------------------------------------------------------
 
-    def _unsendable(
-        self, row: JournalRow, size: int, why: str | None, code: str | None = None
-    ) -> EncodedRow[OutboundRecord]:
-        event = f"{shortened(repr(row.persistence_id))}/{row.sequence_nr} ({size} bytes)"
-        problem = f"event {event} cannot be sent: {why}{self._stored_in}"
-        return EncodedRow(
-            row.persistence_id, row.sequence_nr, row.place, (), size, (), problem, row, code
-        )
-
-    def _targets(self, tags: tuple[str, ...], topics: Mapping[str, TopicFacts | str]) -> _Targets:
-        """Return the topics of these tags, or why one of them cannot be used."""
-        if problem := self._tags_problem(tags):
-            # A row that would go to no topic anyway is skipped, not parked.
-            return problem if self._names.routes(tags) else ()
-        if self._needs_topic and not tags:
-            return _NO_TOPIC
-        targets = []
-        for name in self._names.of_tags(tags):
-            # Only unreadable rows have topics that were not looked up.
-            facts = topics.get(name, f"topic {name} is unknown")
-            if isinstance(facts, str):
-                return facts
-            singles = tuple(((name, p),) for p in range(facts.partitions))
-            limit = facts.max_message_bytes - self._reserved
-            is_auto = self._event_times == "auto"
-            event_times = not facts.limits_time if is_auto else bool(self._event_times)
-            targets.append((facts, name, singles, limit, event_times))
-        return tuple(targets)
-
-    def _has_compacted_topic(self, row: JournalRow) -> bool:
-        return any(map(self._names.is_compacted, self._names.of_tags(row.tags)))
-
-    def _encode_one(
-        self, row: JournalRow, targets: _Targets, now_ms: int
-    ) -> EncodedRow[OutboundRecord]:
-        persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, sort_key = row
-        if not targets:
-            return _unrouted(row)
-        formatter = self._formatter
-        deletes_everywhere = payload is None and self._has_compacted_topic(row)
-        publishes_null = deletes_everywhere or (formatter and formatter.publishes_null)
-        if payload is None and not publishes_null:
-            why = "its payload is NULL, which is a deletion only in topics.compacted"
-            return self._unsendable(row, 0, why)
-        size = len(payload) if payload else 0
-        if size > self._max_payload_bytes:  # SQL readers have not even fetched it
-            return self._unsendable(row, size, self._limits.size_problem(size, 0))
+    def _encode_block(
+        self, rows: Rows, routes: Mapping[_Tags, _Route], now_ms: int
+    ) -> Iterator[Encoded[OutboundRecord]]:
         try:
-            key, key_hash, headers, headers_size = self._headers.envelope(row)
+            raw, copies = self._raw_records(rows, routes)
+        except _UnsendableError as e:
+            problem = e.problem
+        else:
+            yield from self._finished(rows, raw, copies, now_ms)
+            return
+        if half := len(rows) // 2:
+            yield from self._encode_block(rows[:half], routes, now_ms)
+            yield from self._encode_block(rows[half:], routes, now_ms)
+            return
+        [row] = rows
+        may_have_topic = routes[row.tags] or (isinstance(row, UnreadableRow) and not row.tags_known)
+        yield self._unsendable(row, problem) if may_have_topic else _unrouted(row)
+
+    def _raw_records(
+        self, rows: Rows, routes: Mapping[_Tags, _Route]
+    ) -> tuple[RecordBlock, _Copies]:
+        """Return the rows' records in format ``raw``, or raise `_UnsendableError`."""
+        payload_bytes = self._require_payloads(rows)
+        try:
+            keys = list(map(str.encode, rows.persistence_ids))
+            own, last = self._headers.own(rows), self._headers.last(rows.metadata)
         except (UnicodeEncodeError, HeaderNameError) as e:
-            return self._unsendable(row, size, _header_problem(e))
-        size += _OVERHEAD + len(key) + headers_size
-        if isinstance(targets, str):
-            return self._unsendable(row, size, targets)
-        timestamp_ms = _valid_timestamp(timestamp_ms)
-        records: tuple[OutboundRecord, ...] = ()
-        partitions: tuple[tuple[str, int], ...] = ()
-        total = 0
-        # JSON's null deletes the key in a compacted topic. Unlike NULL it is a valid value, so the
-        # consumers of the row's other topics still get it.
-        deletes_if_compacted = is_json_null(payload, row.content_type)
-        for facts, topic, singles, limit, event_times in targets:
-            partition = key_hash % len(singles)
-            sent_ms = timestamp_ms if event_times else SEND_TIME
-            record = new_record((topic, partition, key, payload, sent_ms, headers))
-            deletes = (
-                self._names.is_compacted(topic) if deletes_if_compacted else deletes_everywhere
-            )
-            if formatter:
-                try:
-                    record = formatter.format(row, record, len(singles), deletes=deletes)
-                except UnencodableError as e:
-                    return self._unfit(row, e)
-                partition, size = record.partition, _size_bound(record)
-            elif deletes and payload is not None:
-                record = _without_value(row, record)
-                size = _size_bound(record)
-            # `size` is an upper bound, so only a record near the limit is measured exactly.
-            if size > limit and (exact := exact_size(record)) > limit:
-                why = f"topic {facts.name} takes max.message.bytes={facts.max_message_bytes}"
-                return self._unsendable(row, exact, why)
-            if (
-                event_times
-                and facts.limits_time
-                and (refusal := facts.refusal(timestamp_ms, now_ms))
-            ):
-                return self._unsendable(row, size, f"topic {facts.name}: {refusal}")
-            records += (record,)
-            partitions += singles[partition]
-            total += size
-        return _row(
-            (persistence_id, sequence_nr, sort_key, records, total, partitions, None, row, None)
+            raise _UnsendableError(_header_problem(e), payload_bytes) from None
+        of_rows = RecordBlock([()] * len(rows), keys, rows.payloads, rows.timestamps_ms, own, last)
+
+        usable = {}
+        for tags in set(rows.tags):
+            if isinstance(route := routes[tags], str):
+                raise _UnsendableError(route, max(of_rows.size_bounds()))
+            usable[tags] = route
+        copies = _Copies(rows.tags, usable)
+        raw = of_rows.picked(copies.pick)
+        targets = self._targets(raw.keys, copies)
+        return raw._replace(targets=targets, timestamps_ms=_timestamps(raw, copies)), copies
+
+    def _require_payloads(self, rows: Rows) -> int:
+        """Return the size of the largest payload, or raise `_UnsendableError`."""
+        for at in rows.unreadable():
+            row = cast("UnreadableRow", rows[at])
+            raise _UnsendableError(row.reason, row.payload_bytes)
+        if not (self._formatter and self._formatter.publishes_null):
+            is_null = [payload is None for payload in rows.payloads]
+            if not all(map(self._has_compacted_topic, set(compress(rows.tags, is_null)))):
+                raise _UnsendableError(_NULL_PAYLOAD, 0)
+        largest = max(map(len, filter(None, rows.payloads)), default=0)
+        if why := self._limits.size_problem(largest, 0):  # SQL readers have not even fetched it
+            raise _UnsendableError(why, largest)
+        return largest
+
+    def _targets(self, keys: Sequence[bytes], copies: _Copies) -> list[Targets]:
+        choices = [topic.targets for topic in copies.topics]
+        partitions = partitions_of(self._names.key_hash, keys, map(len, choices))
+        return list(map(getitem, choices, partitions, strict=True))
+
+    def _finished(
+        self, rows: Rows, raw: RecordBlock, copies: _Copies, now_ms: int
+    ) -> Iterator[Encoded[OutboundRecord]]:
+        """Format and check the records, and cut the block at each row that cannot be sent."""
+        block, problems = self._formatted(rows, raw, copies)
+        sizes = block.size_bounds()
+        refused = chain(
+            _oversized(block, sizes, copies), _refused_times(block, sizes, copies, now_ms)
         )
+        for copy, problem in refused:
+            problems.setdefault(copy, problem)
+        whole = EncodedBlock(
+            rows,
+            RecordsByRow(block, copies.starts),
+            copies.summed(sizes, 0),
+            copies.summed(block.targets, ()),
+        )
+        done = 0
+        for copy in sorted(problems):
+            if (at := copies.row_of(copy)) < done:  # the row's first problem counts
+                continue
+            if done < at:
+                yield whole[done:at]
+            yield self._unsendable(rows[at], problems[copy])
+            done = at + 1
+        if done < len(rows):
+            yield whole[done:] if done else whole
+
+    def _formatted(
+        self, rows: Rows, raw: RecordBlock, copies: _Copies
+    ) -> tuple[RecordBlock, dict[int, _Problem]]:
+        """Return the records to publish, and the problem of each that does not fit the format."""
+        tombstones = self._tombstones(rows, copies)
+        if self._formatter is None or not copies.topics:
+            return _without_values(raw, tombstones, rows, copies), {}
+        block, errors = self._formatter.format(Rows.of(copies.pick(rows)), raw, tombstones)
+        if block.own is None:  # the keys may have changed
+            block = block._replace(targets=self._targets(block.keys, copies))
+        sizes = raw.size_bounds() if errors else ()
+        return block, {at: _Problem(str(e), sizes[at], e.code) for at, e in errors.items()}
+
+    def _tombstones(self, rows: Rows, copies: _Copies) -> set[int]:
+        """Return the copies that delete their key.
+
+        NULL does so in all topics of a row that has a compacted one. JSON's null is a valid value,
+        so the consumers of the row's other topics still get it.
+        """
+        if not any(topic.is_compacted for topic in copies.distinct):
+            return set()
+        columns = map(copies.pick, (rows.payloads, rows.content_types, rows.tags))
+        return {
+            at
+            for at, topic, payload, content_type, tags in zip(
+                count(), copies.topics, *columns, strict=False
+            )
+            if (payload is None and self._has_compacted_topic(tags))
+            or (topic.is_compacted and is_json_null(payload, content_type))
+        }
+
+    def _unsendable(self, row: JournalRow, problem: _Problem) -> EncodedRow[OutboundRecord]:
+        why, size, code = problem
+        event = f"{shortened(repr(row.persistence_id))}/{row.sequence_nr} ({size} bytes)"
+        text = f"event {event} cannot be sent: {why}{self._stored_in}"
+        return _unrouted(row)._replace(size=size, problem=text, problem_code=code)
 
 
-def _valid_timestamp(timestamp_ms: int) -> int:
-    """Return the nearest time that a record can have: librdkafka replaces 0; Java rejects less."""
-    return min(max(timestamp_ms, 1), _INT64_MAX)
+@lru_cache(_CACHED_TOPICS)
+def _targets_of(topic: str, partitions: int) -> Sequence[Targets]:
+    return [((topic, partition),) for partition in range(partitions)]
 
 
-def _without_value(row: JournalRow, raw: OutboundRecord) -> OutboundRecord:
-    """Return a raw record as a tombstone that still compares equal to its row's payload."""
-    return raw._replace(value=None, headers=[*raw.headers, digest_header(row, None)])
+def _timestamps(raw: RecordBlock, copies: _Copies) -> Sequence[int]:
+    """Return the records' timestamps, from their event times."""
+    times = raw.timestamps_ms
+    if times and not 1 <= min(times) <= max(times) <= _INT64_MAX:
+        # The nearest time that a record can have: librdkafka replaces 0, and Java rejects less.
+        times = [min(max(time_ms, 1), _INT64_MAX) for time_ms in times]
+    if not all(topic.has_event_times for topic in copies.distinct):
+        pairs = zip(copies.topics, times, strict=True)
+        times = [time_ms if topic.has_event_times else SEND_TIME for topic, time_ms in pairs]
+    return times
+
+
+def _without_values(
+    raw: RecordBlock, tombstones: set[int], rows: Rows, copies: _Copies
+) -> RecordBlock:
+    """Make raw records tombstones that still compare equal to their rows' payloads."""
+    with_value = [at for at in tombstones if raw.values[at] is not None]
+    if not with_value:
+        return raw
+    values, last = list(raw.values), list(raw.last.lists)
+    for at in with_value:
+        values[at] = None
+        last[at] = [*last[at], digest_header(rows[copies.row_of(at)], None)]
+    return raw._replace(values=values, last=LastHeaders.of(last))
+
+
+def _oversized(
+    block: RecordBlock, sizes: Sequence[int], copies: _Copies
+) -> Iterator[tuple[int, _Problem]]:
+    """`sizes` are upper bounds, so only a record near its limit is measured exactly."""
+    if not sizes or max(sizes) <= min(topic.max_bytes for topic in copies.distinct):
+        return
+    for at, (topic, size) in enumerate(zip(copies.topics, sizes, strict=True)):
+        if size > topic.max_bytes and (exact := exact_size(block.record(at))) > topic.max_bytes:
+            why = (
+                f"topic {topic.facts.name} takes max.message.bytes={topic.facts.max_message_bytes}"
+            )
+            yield at, _Problem(why, exact)
+
+
+def _refused_times(
+    block: RecordBlock, sizes: Sequence[int], copies: _Copies, now_ms: int
+) -> Iterator[tuple[int, _Problem]]:
+    if not any(topic.has_event_times and topic.facts.limits_time for topic in copies.distinct):
+        return
+    for at, (topic, time_ms) in enumerate(zip(copies.topics, block.timestamps_ms, strict=True)):
+        if topic.has_event_times and (why := topic.facts.refusal(time_ms, now_ms)):
+            yield at, _Problem(f"topic {topic.facts.name}: {why}", sizes[at])
 
 
 def _header_problem(error: UnicodeEncodeError | HeaderNameError) -> str:
@@ -482,40 +521,7 @@ def with_records(
 
 def exact_size(record: OutboundRecord) -> int:
     """Return the size of an uncompressed batch of just this record, in message format 2."""
-    fields = [record.key, record.value or b""]
-    for name, value in record.headers:
-        fields += [name.encode(), value.encode() if isinstance(value, str) else value or b""]
-    # The attributes and the deltas of the time and the offset take one byte each.
-    body = 3 + _varint_length(len(record.headers))
-    body += sum(_varint_length(len(field)) + len(field) for field in fields)
-    return _BATCH_OVERHEAD + _varint_length(body) + body
-
-
-def _size_bound(record: OutboundRecord) -> int:
-    """Return an upper bound of `exact_size`, at a fraction of its cost."""
-    _, _, key, value, _, headers = record
-    try:
-        text = "".join(map("".join, headers))  # type: ignore[arg-type]
-    except TypeError:  # a value is bytes or null
-        return exact_size(record)
-    size = len(text.encode()) + (HEADER_FRAME + 2) * len(headers)
-    return _OVERHEAD + len(key) + len(value or b"") + size
-
-
-def _formatted_sizes(records: LazyRecords) -> list[int]:
-    """Return an upper bound of `exact_size` for each row."""
-    # The key is also in three headers.
-    columns = zip(records.rows, records.keys, records.kinds, records.framed_metadata, strict=True)
-    return [
-        _OVERHEAD + 4 * len(key) + len(row.payload or b"") + kind.size + len(last_headers)
-        for row, key, kind, last_headers in columns
-    ]
-
-
-def _varint_length(number: int) -> int:
-    """Return the size of a non-negative number as a zigzag varint."""
-    bits = (2 * number).bit_length()
-    return max(1, (bits + 6) // 7)
+    return batch_size(record_fields(record.key, record.value, record.headers))
 
 
 def _unrouted(row: JournalRow) -> EncodedRow[OutboundRecord]:

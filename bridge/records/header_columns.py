@@ -4,10 +4,10 @@ from collections.abc import Iterable, Sequence
 from itertools import repeat
 from typing import Any, NamedTuple
 
-from bridge.records.headers import Header
+from bridge.records.headers import Header, LastHeaders
 from bridge.records.record_bytes import VARINTS, framed
 
-__all__ = ["HeaderColumn", "framed_by_record", "headers_by_record"]
+__all__ = ["HeaderColumn", "last_headers"]
 
 
 class HeaderColumn(NamedTuple):
@@ -23,18 +23,18 @@ class HeaderColumn(NamedTuple):
         return first is not None and first == last and self.texts.count(first) == len(self.texts)
 
 
-def headers_by_record(columns: Sequence[HeaderColumn]) -> list[tuple[Header, ...]]:
-    """Return each record's headers."""
+def last_headers(columns: Sequence[HeaderColumn]) -> LastHeaders:
+    """Return the headers of at least one column by record. Raises UnicodeEncodeError."""
+    lists = _by_record(columns)
+    pieces = [piece for column in columns for piece in _framed_pieces(column)]
+    return LastHeaders(lists, list(map(len, lists)), list(map(b"".join, zip(*pieces, strict=True))))
+
+
+def _by_record(columns: Sequence[HeaderColumn]) -> list[tuple[Header, ...]]:
     by_record = zip(*map(_headers, columns), strict=True)
     if all(all(column.texts) for column in columns):
         return list(by_record)
     return [tuple(header for header in headers if header[1] is not None) for headers in by_record]
-
-
-def framed_by_record(columns: Sequence[HeaderColumn]) -> list[bytes]:
-    """Return what `framed_headers` would for each record. Raises UnicodeEncodeError."""
-    pieces = [piece for column in columns for piece in _framed_pieces(column)]
-    return list(map(b"".join, zip(*pieces, strict=True)))
 
 
 def _headers(column: HeaderColumn) -> Iterable[tuple[str, Any]]:

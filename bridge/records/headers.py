@@ -4,16 +4,17 @@ https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/bindings/kafka-proto
 """
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from datetime import date
 from functools import lru_cache
 from itertools import chain, repeat
-from operator import add, attrgetter
+from operator import add
 from typing import Any, NamedTuple
 
-from bridge.core.model.partitioners import KeyHash, java_hash
+from bridge.core.model.columns import Metadata, MetadataColumns, Rows
 from bridge.core.model.rows import JournalRow
-from bridge.records.record_bytes import VARINTS, SmallKeyCache, framed
+from bridge.records.record_bytes import VARINTS, SmallKeyCache, framed, framed_headers
 
 __all__ = [
     "APPENDED_HEADER_BYTES",
@@ -21,7 +22,6 @@ __all__ = [
     "DEFAULT_EVENT_TYPE",
     "DIGEST_HEADER",
     "FORMAT_HEADER",
-    "HEADER_FRAME",
     "LATE_HEADER",
     "OWN_HEADERS",
     "TRANSACTION_HEADER",
@@ -29,7 +29,9 @@ __all__ = [
     "Header",
     "HeaderFactory",
     "HeaderNameError",
-    "Kind",
+    "LastHeaders",
+    "OwnHeaders",
+    "Pick",
     "ReservedHeaderError",
     "encode_nul_values",
     "is_own_header",
@@ -62,7 +64,7 @@ OWN_HEADERS = 9
 DEFAULT_EVENT_TYPE = "bridge.event"
 """The ``ce_type`` of rows without a type; CloudEvents requires one."""
 
-HEADER_FRAME = 6
+_HEADER_FRAME = 6
 """The maximum size of a header's two length fields, for names below 64 bytes."""
 
 TRANSACTION_HEADER = "bridge_transaction"
@@ -70,20 +72,19 @@ TRANSACTION_HEADER = "bridge_transaction"
 
 _TRANSACTION_DIGITS = 30
 
-APPENDED_HEADER_BYTES = 2 * HEADER_FRAME + sum(
+APPENDED_HEADER_BYTES = 2 * _HEADER_FRAME + sum(
     (len(TRANSACTION_HEADER), _TRANSACTION_DIGITS, *map(len, LATE_HEADER))
 )
 """The maximum size of the headers that are added after a record's size was checked."""
 
 _KindKey = tuple[str | None, str | None, tuple[str, ...]]
 
-_MAX_ENTITIES = 50_000
-"""Size of the cache of hashes: a hash costs as much as the rest of the envelope."""
+Pick = Callable[[Sequence[Any]], Sequence[Any]]
+"""Takes some items from a column, such as a slice of it."""
 
 _MAX_KINDS = 10_000
 _MAX_KIND_BYTES = 2_000
 _MAX_NAMES = 64
-_HAS_NUL = attrgetter("has_nul")
 _OWN_PREFIXES = ("ce_", "bridge_")
 _OWN_ATTRIBUTES = frozenset(
     {"ce_specversion", "ce_id", "ce_source", "ce_type", "ce_subject", "ce_time"}
@@ -103,195 +104,208 @@ class HeaderNameError(ReservedHeaderError):
     """An event's metadata has a name with U+0000, which the Kafka client cannot send."""
 
 
-class Kind(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class _Kind:
     """The headers that events of equal type, content type and tags share.
 
     Attributes:
         rest: those after ``ce_partitionkey``.
-        size: an upper bound for all headers, without persistence ids and metadata.
-        headers: their number, without metadata.
+        size: an upper bound for all of `OwnHeaders`, without persistence ids.
+        count: the number of all of them.
         middle: the bytes between the values of ``ce_id`` and ``ce_subject``.
         end: `rest` in bytes.
     """
 
+    source: Header
     type_header: Header
     rest: tuple[Header, ...]
     size: int
     has_nul: bool
-    headers: int
+    count: int
     middle: bytes
     end: bytes
 
 
-class HeaderParts(NamedTuple):
-    """For each of some rows: its key, the key's hash, its kind, and the size of its headers.
+class OwnHeaders(NamedTuple):
+    """The headers with which some records begin, by column: `OWN_HEADERS`, and any content type.
 
-    Attributes:
-        metadata: the encoded headers of each row's metadata; empty if no row has any.
+    `listed` and `framed` give the same headers, for librdkafka and for the bulk publisher.
     """
 
-    keys: list[bytes]
-    hashes: list[int]
-    kinds: list[Kind]
-    sizes: list[int]
-    metadata: list[bytes]
+    persistence_ids: Sequence[str]
+    sequence_nrs: Sequence[int]
+    timestamps_ms: Sequence[int]
+    kinds: Sequence[_Kind]
 
+    @property
+    def has_nul(self) -> bool:
+        """Whether a type or a content type holds U+0000."""
+        return any(kind.has_nul for kind in self.kinds)
 
-class _KeyHashes(dict[str, int]):
-    """The partitioner's hash of each persistence id."""
+    def size_bounds(self, keys: Sequence[bytes]) -> list[int]:
+        """Return an upper bound of each record's headers. Three of them have its key."""
+        return [kind.size + 3 * len(key) for kind, key in zip(self.kinds, keys, strict=True)]
 
-    def __init__(self, key_hash: KeyHash) -> None:
-        self._key_hash = key_hash
-
-    def __missing__(self, persistence_id: str) -> int:
-        if len(self) >= _MAX_ENTITIES:
-            self.clear()
-        self[persistence_id] = found = self._key_hash(persistence_id.encode())
-        return found
-
-
-class HeaderFactory:
-    """Builds the headers for the rows of one journal, caching the parts that repeat."""
-
-    def __init__(self, source: str, key_hash: KeyHash = java_hash) -> None:
-        self._source = ("ce_source", source)
-        self._hashes = _KeyHashes(key_hash)
-        self._kinds: dict[_KindKey, Kind] = {}
-        self._framed_name = lru_cache(_MAX_NAMES)(_framed_name)
-        self._last_time = (0, _time_header(0))
-
-    def envelope(self, row: JournalRow) -> tuple[bytes, int, list[Header], int]:
-        """Return a row's key, its non-negative hash, its headers, and a bound on their size.
-
-        All records of the row share them. Raises UnicodeEncodeError or ReservedHeaderError.
-        """
-        key, kind_key = row.persistence_id.encode(), (row.event_type, row.content_type, row.tags)
-        kind = self._kinds.get(kind_key) or self._kind(kind_key)
-        [headers] = self.headers((row,), (kind,))
-        metadata = self._framed_metadata(row.metadata)
-        if 0 in key or kind.has_nul or 0 in metadata:
-            headers = encode_nul_values(headers)
-        size = kind.size + 3 * len(key) + len(metadata)
-        return key, self._hashes[row.persistence_id], headers, size
-
-    def parts(self, columns: Sequence[Sequence[Any]]) -> HeaderParts | None:
-        """Check and measure the headers in the columns of rows; None if a row needs `envelope`."""
-        ids, _, _, tags, _, event_types, content_types, metadata, _ = columns
-        try:
-            keys = list(map(str.encode, ids))
-            kinds = self.kinds(zip(event_types, content_types, tags, strict=True))
-            encoded = list(map(self._framed_metadata, metadata)) if any(metadata) else []
-        except UnicodeEncodeError, ReservedHeaderError:
-            return None
-        if 0 in b"".join(keys) or any(map(_HAS_NUL, kinds)):
-            return None
-        # The length of an empty value is a zero too.
-        if 0 in b"".join(encoded) and any("\0" in value for _, value in chain(*metadata)):
-            return None
-        sizes = [kind[2] + 3 * len(key) for key, kind in zip(keys, kinds, strict=True)]
-        sizes = list(map(add, sizes, map(len, encoded), strict=True)) if encoded else sizes
-        return HeaderParts(keys, list(map(self._hashes.__getitem__, ids)), kinds, sizes, encoded)
-
-    def kinds(self, keys: Iterable[_KindKey]) -> list[Kind]:
-        """Return the kind of each event type, content type and tags. Raises UnicodeEncodeError."""
-        return [self._kinds.get(key) or self._kind(key) for key in keys]
-
-    def headers(self, rows: Sequence[JournalRow], kinds: Sequence[Kind]) -> list[list[Header]]:
-        """Build the headers of rows from their `parts`; never raises, and is thread-safe."""
-        found: list[list[Header]] = []
-        source, (last_ms, time_header) = self._source, self._last_time
-        for row, kind in zip(rows, kinds, strict=True):
-            # Unpacked once: this runs for every event, and each attribute costs.
-            persistence_id, number, _, _, timestamp_ms, _, _, metadata, _ = row
-            if timestamp_ms != last_ms:  # the events of a transaction often share their time
-                last_ms, time_header = timestamp_ms, _time_header(timestamp_ms)
-            digits = str(number)
-            found.append(
-                [
-                    _SPEC_VERSION,
-                    ("ce_id", f"{persistence_id}/{digits}"),
-                    source,
-                    kind[0],
-                    ("ce_subject", persistence_id),
-                    time_header,
-                    ("ce_sequence", digits.zfill(20)),
-                    ("ce_partitionkey", persistence_id),
-                    *kind[1],
-                    *metadata,
-                ]
+    def listed(self, last: Iterable[Iterable[Header]]) -> list[list[Header]]:
+        """Return each record's headers, followed by its item of `last`."""
+        time_headers = {ms: _time_header(ms) for ms in set(self.timestamps_ms)}
+        return [
+            [
+                _SPEC_VERSION,
+                ("ce_id", f"{persistence_id}/{number}"),
+                kind.source,
+                kind.type_header,
+                ("ce_subject", persistence_id),
+                time_headers[timestamp_ms],
+                ("ce_sequence", str(number).zfill(20)),
+                ("ce_partitionkey", persistence_id),
+                *kind.rest,
+                *last_headers,
+            ]
+            for persistence_id, number, timestamp_ms, kind, last_headers in zip(
+                *self, last, strict=True
             )
-        self._last_time = (last_ms, time_header)
-        return found
+        ]
 
-    def record_fields(
-        self,
-        rows: Sequence[JournalRow],
-        keys: Sequence[bytes],
-        kinds: Sequence[Kind],
-        framed_metadata: Sequence[bytes] = (),
-    ) -> list[bytes]:
-        """Encode each row's key, payload and headers, column by column.
-
-        The result equals that of `bridge.records.record_bytes.record_fields` for each row.
+    def framed(
+        self, keys: Sequence[bytes], framed_keys: Sequence[bytes], last_counts: Sequence[int]
+    ) -> list[Iterable[bytes]]:
+        """Return columns of bytes which, joined, give each record's header count and headers.
 
         Args:
-            framed_metadata: each row's metadata, if it is encoded already.
+            keys, framed_keys: the persistence ids in UTF-8, without and with their lengths.
+            last_counts: how many headers follow these.
         """
-        _, numbers, payloads, _, times, _, _, metadata, _ = zip(*rows, strict=True)
-        *_, counts, middles, ends = zip(*kinds, strict=True)
-        sized, key_sizes = VARINTS.__getitem__, list(map(len, keys))
-        framed_keys = list(map(add, map(sized, key_sizes), keys, strict=True))
-        digits = list(map(b"%d".__mod__, numbers))
-        columns: list[Iterable[bytes]] = [
+        kinds, times = self.kinds, self.timestamps_ms
+        digits = [b"%d" % number for number in self.sequence_nrs]
+        return [
+            [_BEFORE_ID[kind.count + more] for kind, more in zip(kinds, last_counts, strict=True)],
+            [_ID_SIZES[len(key) + len(number)] for key, number in zip(keys, digits, strict=True)],
+            keys,
+            repeat(b"/"),
+            digits,
+            [kind.middle for kind in kinds],
             framed_keys,
-            map(sized, map(len, payloads)),
-            payloads,
-            map(_BEFORE_ID.__getitem__, map(add, counts, map(len, metadata), strict=True)),
-            map(_ID_SIZES.__getitem__, map(add, key_sizes, map(len, digits), strict=True)),
-            *(keys, repeat(b"/"), digits, middles, framed_keys),
-            map(self._framed_times(times).__getitem__, times),
-            *(map(bytes.zfill, digits, repeat(20)), repeat(_PARTITION_KEY), framed_keys, ends),
+            map(_framed_times(times).__getitem__, times),
+            map(bytes.zfill, digits, repeat(20), strict=False),
+            repeat(_PARTITION_KEY),
+            framed_keys,
+            [kind.end for kind in kinds],
         ]
-        if any(metadata):
-            columns.append(framed_metadata or map(self._framed_metadata, metadata))
-        return list(map(b"".join, zip(*columns, strict=False)))
 
-    def _framed_times(self, times: Iterable[int]) -> dict[int, bytes]:
-        """Encode the header of each time, and what precedes the value of ``ce_sequence``."""
-        found, last_second, prefix = {}, None, b""
-        for timestamp_ms in dict.fromkeys(times):
-            if (second := timestamp_ms // 1000) != last_second:
-                text = _second_text(second)
-                last_second, prefix = second, _TIME + text.encode() if text else b""
-            if prefix:
-                found[timestamp_ms] = prefix + _TIME_ENDS[timestamp_ms % 1000]
-            else:
-                found[timestamp_ms] = _framed_all(*_time_header(timestamp_ms)) + _SEQUENCE
-        return found
 
-    def _framed_metadata(self, metadata: Iterable[tuple[str, str]]) -> bytes:
-        found = b""
-        for name, value in metadata:
-            data = value.encode()
-            found += self._framed_name(name) + VARINTS[len(data)] + data
-        return found
+class LastHeaders(NamedTuple):
+    """The headers of some records that follow their `OwnHeaders`, by column.
 
-    def _kind(self, key: _KindKey) -> Kind:
+    Attributes:
+        counts: the length of each item of `lists`, which may be built only on request.
+        framed: each as `framed_headers` returns it.
+    """
+
+    lists: Sequence[Sequence[Header]]
+    counts: Sequence[int]
+    framed: Sequence[bytes]
+
+    @classmethod
+    def of(cls, lists: Sequence[Sequence[Header]]) -> LastHeaders:
+        """Encode each record's headers. Raises UnicodeEncodeError."""
+        return cls(lists, list(map(len, lists)), list(map(framed_headers, lists)))
+
+    def followed_by(self, more: LastHeaders) -> LastHeaders:
+        """Append further headers to those of each record."""
+        lists = [(*own, *other) for own, other in zip(self.lists, more.lists, strict=True)]
+        counts = list(map(add, self.counts, more.counts, strict=True))
+        return LastHeaders(lists, counts, list(map(add, self.framed, more.framed, strict=True)))
+
+
+class _Kinds(dict[_KindKey, _Kind]):
+    """Builds each kind at its first use. Raises UnicodeEncodeError."""
+
+    def __init__(self, source: str) -> None:
+        self._source = ("ce_source", source)
+
+    def __missing__(self, key: _KindKey) -> _Kind:
         event_type, content_type, tags = key
         type_header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
         rest: tuple[tuple[str, str], ...] = (("ce_tags", json.dumps(tags, ensure_ascii=False)),)
         if content_type:
             rest = (*rest, (CONTENT_TYPE_HEADER, content_type))
         fixed = _framed_size([_SPEC_VERSION, self._source, type_header, *rest])
-        middle = _framed_all(*self._source, *type_header, "ce_subject")
-        has_nul = "\0" in f"{event_type}{content_type}"
-        encoded = (OWN_HEADERS + bool(content_type), middle, _framed_all(*chain(*rest)))
-        kind = Kind(type_header, rest, fixed + _VARIABLE_SIZE, has_nul, *encoded)
+        kind = _Kind(
+            self._source,
+            type_header,
+            rest,
+            size=fixed + _VARIABLE_SIZE,
+            has_nul="\0" in f"{event_type}{content_type}",
+            count=OWN_HEADERS + bool(content_type),
+            middle=_framed_all(*self._source, *type_header, "ce_subject"),
+            end=_framed_all(*chain(*rest)),
+        )
         if fixed <= _MAX_KIND_BYTES:  # lru_cache cannot skip large entries
-            if len(self._kinds) >= _MAX_KINDS:
-                self._kinds.clear()
-            self._kinds[key] = kind
+            if len(self) >= _MAX_KINDS:
+                self.clear()
+            self[key] = kind
         return kind
+
+
+class HeaderFactory:
+    """Builds the headers for the rows of one journal, caching the parts that repeat.
+
+    Its methods raise UnicodeEncodeError or ReservedHeaderError if any row cannot have its headers.
+    """
+
+    def __init__(self, source: str) -> None:
+        self._kinds = _Kinds(source)
+
+    def own(self, rows: Rows) -> OwnHeaders:
+        """Return the headers that precede the rows' metadata."""
+        keys = zip(rows.event_types, rows.content_types, rows.tags, strict=True)
+        kinds = list(map(self._kinds.__getitem__, keys))
+        return OwnHeaders(rows.persistence_ids, rows.sequence_nrs, rows.timestamps_ms, kinds)
+
+    def last(self, metadata: Sequence[Metadata]) -> LastHeaders:
+        """Return the headers for the metadata of some rows."""
+        if not isinstance(metadata, MetadataColumns):
+            framed = list(map(_framed_metadata, metadata))
+            return LastHeaders(metadata, list(map(len, metadata)), framed)
+        framed = [b""] * len(metadata)
+        for name, values in zip(map(_framed_name, metadata.names), metadata.columns, strict=True):
+            pairs = zip(framed, values, strict=True)
+            framed = [before + name + VARINTS[len(value)] + value for before, value in pairs]
+        return LastHeaders(metadata, [len(metadata.names)] * len(metadata), framed)
+
+    def require_valid(self, row: JournalRow) -> None:
+        """Raise unless a row's type, content type, tags and metadata can be headers."""
+        self._kinds[row.event_type, row.content_type, row.tags]
+        _framed_metadata(row.metadata)
+
+    def of_row(self, row: JournalRow) -> list[Header]:
+        """Return the headers of a row's raw records."""
+        self.require_valid(row)
+        [headers] = self.own(Rows.of([row])).listed([row.metadata])
+        return encode_nul_values(headers)
+
+
+def _framed_metadata(metadata: Metadata) -> bytes:
+    found = b""
+    for name, value in metadata:
+        data = value.encode()
+        found += _framed_name(name) + VARINTS[len(data)] + data
+    return found
+
+
+def _framed_times(times: Iterable[int]) -> dict[int, bytes]:
+    """Encode the header of each time, and what precedes the value of ``ce_sequence``."""
+    found, last_second, prefix = {}, None, b""
+    for timestamp_ms in dict.fromkeys(times):
+        if (second := timestamp_ms // 1000) != last_second:
+            text = _second_text(second)
+            last_second, prefix = second, _TIME + text.encode() if text else b""
+        if prefix:
+            found[timestamp_ms] = prefix + _TIME_ENDS[timestamp_ms % 1000]
+        else:
+            found[timestamp_ms] = _framed_all(*_time_header(timestamp_ms)) + _SEQUENCE
+    return found
 
 
 def time_text(timestamp_ms: int) -> str | None:
@@ -315,6 +329,7 @@ def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
     return found
 
 
+@lru_cache(_MAX_NAMES)
 def _framed_name(name: str) -> bytes:
     """Encode the name of a metadata header; raise if it is not allowed."""
     if is_own_header(name) or name == CONTENT_TYPE_HEADER:
@@ -347,7 +362,7 @@ def _second_text(second: int) -> str | None:
 
 def _framed_size(headers: Iterable[tuple[str, str]]) -> int:
     text = [f"{name}{value}" for name, value in headers]
-    return sum(len(part.encode()) + HEADER_FRAME for part in text)
+    return sum(len(part.encode()) + _HEADER_FRAME for part in text)
 
 
 def _framed_all(*values: str | bytes | None) -> bytes:
@@ -367,7 +382,7 @@ _TIME_ENDS = tuple(text.encode() + _SEQUENCE for text in _MILLISECONDS)
 _PARTITION_KEY = framed("ce_partitionkey")
 
 _VARIABLE_SIZE = sum(
-    len(name) + HEADER_FRAME + length
+    len(name) + _HEADER_FRAME + length
     for name, length in (
         ("ce_id", 1 + 20),  # the slash and the sequence number
         ("ce_subject", 0),

@@ -9,14 +9,22 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 __all__ = [
+    "RECORD_OVERHEAD",
     "VARINTS",
     "SmallKeyCache",
+    "batch_size",
     "framed",
     "framed_headers",
     "record_fields",
     "varint",
     "with_header",
 ]
+
+_BATCH_OVERHEAD = 61
+"""The size of a record batch's header."""
+
+RECORD_OVERHEAD = _BATCH_OVERHEAD + 34
+"""Adds the maximum size of a record's own fields: lengths, attributes, deltas, header count."""
 
 _Header = tuple[str, str | bytes | None]
 _NULL = b"\x01"  # the length -1
@@ -60,6 +68,12 @@ def framed(value: str | bytes | None) -> bytes:
 def record_fields(key: bytes | None, value: bytes | None, headers: Sequence[_Header]) -> bytes:
     """Return the fields of any record."""
     return b"".join((framed(key), framed(value), VARINTS[len(headers)], framed_headers(headers)))
+
+
+def batch_size(fields: bytes) -> int:
+    """Return the size of an uncompressed batch of just the record with these fields."""
+    body = 3 + len(fields)  # the attributes, and the deltas of time and offset, take a byte each
+    return _BATCH_OVERHEAD + len(varint(body)) + body
 
 
 def with_header(fields: bytes, header: _Header) -> bytes:

@@ -9,7 +9,7 @@ from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.records.encoder import OutboundRecord
 from bridge.records.headers import TRANSACTION_HEADER, Header
-from bridge.records.lazy_records import LazyRecords
+from bridge.records.record_block import RecordsByRow
 
 __all__ = [
     "ABORT_ONLY_ID",
@@ -124,7 +124,7 @@ class TransactionRecords(Iterable[OutboundRecord]):
 
     def __iter__(self) -> Iterator[OutboundRecord]:
         records = chain.from_iterable(
-            part.flattened() if isinstance(part, LazyRecords) else chain.from_iterable(part)
+            part.block.records() if isinstance(part, RecordsByRow) else chain.from_iterable(part)
             for part in self.parts
         )
         without_header = set(self.beginning)

@@ -7,18 +7,18 @@ Only a header that `records.headers` or format ``debezium`` places takes a name 
 from bridge, whose own value then moves to ``bridge_`` and the name.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import chain
+from collections.abc import Collection, Iterable, Mapping
 from operator import itemgetter
 from typing import Final
 
+from bridge.core.model.columns import Rows, metadata_names
 from bridge.core.model.rows import JournalRow, with_fields
 from bridge.records.headers import CONTENT_TYPE_HEADER, Header, is_own_header
 
 __all__ = ["all_with_user_headers", "header_name", "own_headers", "vacated", "with_user_headers"]
 
 _PREFIX: Final = "user_"
-_NAME, _METADATA = itemgetter(0), itemgetter(7)
+_NAME = itemgetter(0)
 
 TAKEN_HEADER: Final = "bridge_taken"
 """Lists the names that columns have taken, separated by commas."""
@@ -49,10 +49,10 @@ def with_user_headers(row: JournalRow) -> JournalRow:
     return with_fields(row, content_type=content_type, metadata=tuple(sorted(metadata)))
 
 
-def all_with_user_headers(rows: Sequence[JournalRow]) -> Sequence[JournalRow]:
+def all_with_user_headers(rows: Rows) -> Rows:
     """Apply `with_user_headers` to a page, looking at each distinct name once."""
-    names = set(map(_NAME, chain.from_iterable(map(_METADATA, rows))))
-    return list(map(with_user_headers, rows)) if any(map(_collides, names)) else rows
+    has_collision = any(map(_collides, metadata_names(rows.metadata)))
+    return Rows.of(map(with_user_headers, rows)) if has_collision else rows
 
 
 def _collides(name: str) -> bool:

@@ -3,8 +3,6 @@
 import collections
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import chain
-from operator import attrgetter, itemgetter
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
@@ -139,9 +137,11 @@ class RelayActivity(ShardObserver):
 
 
 def _records_by_topic(rows: Iterable[Encoded[OutboundRecord]]) -> collections.Counter[str]:
-    """Count without a loop in Python: this runs for every record that is published."""
-    partitions = chain.from_iterable(map(attrgetter("partitions"), rows))
-    return collections.Counter(map(itemgetter(0), partitions))
+    found = collections.Counter[str]()
+    for row in rows:
+        for (topic, _), count in collections.Counter(row.partitions).items():
+            found[topic] += count
+    return found
 
 
 def _late_records(rows: Iterable[Encoded[OutboundRecord]]) -> int:

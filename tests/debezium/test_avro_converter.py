@@ -10,9 +10,8 @@ from bridge.records.formats.debezium_columns import ColumnType
 from bridge.records.formats.debezium_expansion import JsonExpander
 from bridge.records.formats.decoder import PayloadDecoder
 from bridge.records.formats.formatter import Formatter
-from bridge.records.headers import HeaderFactory
 from bridge.records.inbound import InboundRecord, decode
-from bridge.records.outbound import OutboundRecord
+from tests.records.rows import formatted
 
 _EXPAND = {"expander": JsonExpander("payload", keep_nulls=False, keep_empty_arrays=False)}
 _ENVELOPE = {"envelope": [PlacedColumn("n", "count", ColumnType("smallint not null"))]}
@@ -37,8 +36,7 @@ class Publisher:
         }
         record_format = DebeziumFormat(**usual | settings, schema_id=self._id_of)
         row = JournalRow("7", 1, payload, ("Order",), 1, "Paid", "text/x", (("n", "3"),), (1,))
-        raw = OutboundRecord("t", 0, b"7", payload, 1, HeaderFactory("/s").envelope(row)[2])
-        self.record = Formatter("/s", record_format).format(row, raw, 1)
+        self.record = formatted(row, Formatter("/s", record_format))
 
     def _id_of(self, topic, schema, part):
         self.schemas[f"{topic}-{part}"] = schema

@@ -15,9 +15,9 @@ from bridge.records.formats.base import UnencodableError
 from bridge.records.formats.debezium import decode_debezium
 from bridge.records.formats.debezium_columns import ColumnType
 from bridge.records.formats.debezium_converters import java_string
-from bridge.records.headers import HeaderFactory
 from bridge.records.inbound import InboundRecord, decode
 from bridge.records.outbound import OutboundRecord
+from tests.records.rows import formatted
 
 _ENVELOPE = {"envelope": "type:eventType", "schema_name": "shop.public.outbox"}
 
@@ -165,8 +165,7 @@ def test_a_column_takes_a_cloudevents_header_and_projections_get_the_relays(conf
     placed = ["id:ce_id", "type:ce_subject", "n:content-type", "n:ce_time", "n:ce_dataschema"]
     columns = (("id", "e1"), ("type", "Paid"), ("n", "x"))
     row = JournalRow("7", 3, b"{}", ("Order",), 5, "Paid", None, columns, (1,))
-    raw = OutboundRecord("t", 0, b"7", b"{}", 1, HeaderFactory("/s").envelope(row)[2])
-    record = formatter_of(configure(headers=placed), "outbox", "/s").format(row, raw, 1)
+    record = formatted(row, formatter_of(configure(headers=placed), "outbox", "/s"))
 
     names = [name for name, _ in record.headers]
     assert len(names) == len(set(names))

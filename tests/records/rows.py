@@ -1,9 +1,11 @@
-"""Journal rows and topic facts for tests of the envelope."""
+"""Journal rows and topic facts for tests of records."""
 
 from bridge.core.model.rows import JournalRow
-from bridge.records.encoder import TopicFacts
+from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
+from bridge.records.formats.formatter import Formatter
+from bridge.records.topic_names import TopicNames
 
-__all__ = ["facts", "row"]
+__all__ = ["facts", "formatted", "row"]
 
 FOREVER = 2**63 - 1
 
@@ -54,3 +56,13 @@ def facts(
         after_ms,
         append_time,
     )
+
+
+def formatted(event: JournalRow, formatter: Formatter) -> OutboundRecord:
+    """Return the record of an event with one tag, in the topic t, which has one partition."""
+    names = TopicNames(app="shop", journal="orders", template="{tag}", mapping={event.tags[0]: "t"})
+    encoder = RowEncoder(names, "/s", formatter=formatter)
+    [encoded] = encoder.encode([event], {"t": facts("t", partitions=1)}, 0)
+    assert encoded.problem is None
+    [record] = encoded.records
+    return record

@@ -1,11 +1,15 @@
 """Row → records: copies, partitions, times, sizes, and what cannot be sent."""
 
+from dataclasses import replace
+
 import pytest
 from aiokafka.record.default_records import DefaultRecordBatchBuilder
 from hypothesis import given
 from hypothesis import strategies as st
 
+from bridge.core.model.columns import MetadataColumns, Rows
 from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.partitioners import KEY_HASHES, partition_by
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedBlock, EncodedRow, single_rows
 from bridge.records.encoder import (
@@ -17,6 +21,8 @@ from bridge.records.encoder import (
     mark_late,
 )
 from bridge.records.headers import APPENDED_HEADER_BYTES
+from bridge.records.partitioning import partitions_of
+from bridge.records.record_bytes import record_fields
 from bridge.records.topic_names import TopicNames
 from tests.records.rows import FOREVER, facts, row
 
@@ -245,6 +251,10 @@ _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
 _TOPICS = {"shop.a": facts("shop.a"), "shop.b": facts("shop.b", partitions=5)}
 
 
+def _each_alone(encoder, rows, topics):
+    return [alone for one in rows for alone in encoder.encode([one], topics, _NOW_MS)]
+
+
 @given(
     events=st.lists(
         st.tuples(
@@ -268,7 +278,7 @@ def test_blocks_hold_what_single_rows_would(events, topic, event_times):
     rows = [one._replace(tags=(tag,), timestamp_ms=_NOW_MS - age) for one, tag, age in events]
     encoder = RowEncoder(_NAMES, "/shop/orders", event_times=event_times, block_rows=2)
     topics = {**_TOPICS, "shop.a": topic}
-    expected = encoder.encode(rows, topics, _NOW_MS)
+    expected = _each_alone(encoder, rows, topics)
     assert single_rows(encoder.encode_page(rows, topics, _NOW_MS)) == expected
 
 
@@ -294,12 +304,34 @@ def _ordinary(number):
 
 def test_ordinary_rows_of_several_topics_share_a_block_that_can_be_cut():
     rows, encoder = list(map(_ordinary, range(9))), RowEncoder(_NAMES, "/shop/orders")
-    expected = encoder.encode(rows, _TOPICS, _NOW_MS)
+    expected = _each_alone(encoder, rows, _TOPICS)
     [block] = encoder.encode_page(rows, _TOPICS, _NOW_MS)
     assert [*block[:4], *block[4:]] == expected
     assert block.records[-1] == expected[-1].records
     assert list(reversed(block.records)) == [one.records for one in reversed(expected)]
     assert (block.size, block.place) == (sum(one.size for one in expected), (8,))
+
+
+@pytest.mark.parametrize("name", ["id", "ce_id", "a\0"])
+@pytest.mark.parametrize("tags", [("a",), ("a", "b")])
+def test_metadata_by_column_gives_the_same_records(name, tags):
+    metadata = MetadataColumns([name, "trace"], [[b"1", "é".encode(), b"3\0"], [b"x" * 200] * 3])
+    by_row = Rows.of([row(sequence_nr=number, tags=tags) for number in range(3)])
+    rows = replace(by_row, metadata=metadata, built=None)
+    encoder = RowEncoder(_NAMES, "/shop/orders")
+    page = encoder.encode_page(rows, _TOPICS, _NOW_MS)
+    expected = _each_alone(encoder, rows, _TOPICS)
+    assert single_rows(page) == expected
+    blocks = [part.records.block for part in page if isinstance(part, EncodedBlock)]
+    records = [record for one in expected for record in one.records]
+    fields = [record_fields(record.key, record.value, record.headers) for record in records]
+    assert [found for block in blocks for found in block.fields()] == fields
+
+
+@given(key=st.binary(max_size=40), count=st.integers(1, 1_000))
+@pytest.mark.parametrize("key_hash", KEY_HASHES.values(), ids=KEY_HASHES)
+def test_the_partitions_of_many_keys_are_those_of_each(key_hash, key, count):
+    assert list(partitions_of(key_hash, [key], [count])) == [partition_by(key_hash, key, count)]
 
 
 @pytest.mark.parametrize(
@@ -321,14 +353,14 @@ def test_ordinary_rows_of_several_topics_share_a_block_that_can_be_cut():
     ],
     ids=lambda _: "",
 )
-def test_only_the_rows_near_an_unsendable_one_stay_outside_blocks(odd):
+def test_only_an_unsendable_row_stays_outside_blocks(odd):
     rows = [_ordinary(0), _ordinary(1), odd, _ordinary(3), _ordinary(4)]
-    encoder = RowEncoder(_NAMES, "/shop/orders", block_rows=2)
+    encoder = RowEncoder(_NAMES, "/shop/orders")
     page = encoder.encode_page(rows, _TOPICS, _NOW_MS)
     [alone] = encoder.encode([odd], _TOPICS, _NOW_MS)
-    near = [EncodedRow, EncodedRow] if alone.problem else [EncodedBlock]
-    assert list(map(type, page)) == [EncodedBlock, *near, EncodedBlock]
-    assert single_rows(page) == encoder.encode(rows, _TOPICS, _NOW_MS)
+    singles = [part for part in page if not isinstance(part, EncodedBlock)]
+    assert singles == ([alone] if alone.problem else [])
+    assert single_rows(page) == _each_alone(encoder, rows, _TOPICS)
 
 
 @pytest.mark.parametrize(

@@ -17,8 +17,7 @@ _FIRST_MS, _LAST_MS = -62_135_596_800_000, 253_402_300_799_999  # years 1 and 99
 
 
 def _pairs(factory: HeaderFactory, event: JournalRow) -> list[Header]:
-    _, _, headers, _ = factory.envelope(event)
-    return headers
+    return factory.of_row(event)
 
 
 def _headers(event: JournalRow) -> dict[str, str]:

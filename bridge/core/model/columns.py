@@ -13,7 +13,7 @@ from typing import Any, Self, overload
 from bridge.core.model.positions import SortKey
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 
-__all__ = ["Metadata", "MetadataColumns", "Rows", "SortKeys", "metadata_values"]
+__all__ = ["Metadata", "MetadataColumns", "Rows", "SortKeys", "metadata_names", "metadata_values"]
 
 Metadata = tuple[tuple[str, str], ...]
 """See `JournalRow.metadata`."""
@@ -77,6 +77,13 @@ class MetadataColumns(Sequence[Metadata]):
         if isinstance(at, slice):
             return MetadataColumns(self.names, [column[at] for column in self.columns])
         return tuple(zip(self.names, [values[at].decode() for values in self.columns], strict=True))
+
+
+def metadata_names(metadata: Sequence[Metadata]) -> set[str]:
+    """Return the names that any of the rows has."""
+    if isinstance(metadata, MetadataColumns):
+        return set(metadata.names)
+    return {name for pairs in metadata for name, _ in pairs}
 
 
 def metadata_values(metadata: Sequence[Metadata], name: str) -> list[str | None]:

@@ -5,20 +5,19 @@ the end of each row's sort key. So the number is committed with the records, and
 read again after a crash gets the same one (decision 119).
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from operator import add
 
+from bridge.core.model.columns import Rows, SortKeys
 from bridge.core.model.positions import (
     BackfillPosition,
     BinlogPosition,
     Position,
-    SortKey,
     WalPosition,
 )
-from bridge.core.model.rows import JournalRow, Page, UnreadableRow, new_row
+from bridge.core.model.rows import JournalRow, Page, UnreadableRow
 
-__all__ = ["counted", "last_number", "numbered_places", "with_numbers"]
+__all__ = ["counted", "counts_events", "last_number", "with_numbers"]
 
 
 def counted[P: Page](page: P) -> P:
@@ -39,25 +38,23 @@ def last_number(position: Position | None) -> int:
     return 0
 
 
-def numbered_places(places: Iterable[SortKey], numbers: Iterable[int]) -> Iterator[SortKey]:
-    """Append each event's number to its sort key."""
-    return map(add, places, zip(numbers), strict=False)
+def counts_events(position: Position) -> bool:
+    """Return whether a position is in a log whose events the relay numbers."""
+    return isinstance(position, WalPosition | BinlogPosition) and position.last_number > 0
 
 
-def with_numbers(rows: Sequence[JournalRow], first: int) -> list[JournalRow]:
-    """Return the events with consecutive numbers.
-
-    Every event of a backlog passes here. So the rows are taken apart into columns and zipped again,
-    which avoids a call of Python code for each row.
-    """
-    if not rows:
-        return []
-    ids, _, *others, places = zip(*rows, strict=True)
-    numbers = list(range(first, first + len(rows)))
-    columns = (ids, numbers, *others, numbered_places(places, numbers))
-    found = list(map(new_row, zip(*columns, strict=True)))
-    if UnreadableRow not in map(type, rows):
-        return found
+def with_numbers(rows: Sequence[JournalRow], first: int) -> Rows:
+    """Return the events with consecutive numbers, which also end their sort keys."""
+    old = Rows.of(rows)
+    if not old:
+        return old
+    numbers = list(range(first, first + len(old)))
+    places = SortKeys.of(old.places).with_field(numbers)
+    new = replace(old, sequence_nrs=numbers, places=places, built=None)
+    if not old.unreadable():
+        return new
     # An unreadable row must keep its reason, so that it is parked under its new number.
-    pairs = zip(rows, found, strict=True)
-    return [old.with_values(new) if type(old) is UnreadableRow else new for old, new in pairs]
+    pairs = zip(old, new, strict=True)
+    return Rows.of(
+        was.with_values(row) if type(was) is UnreadableRow else row for was, row in pairs
+    )

@@ -1,8 +1,11 @@
 """Turns pages into transactions: drops duplicates, handles out-of-order and unsendable rows."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
 from typing import NamedTuple
 
+from bridge.core.model.columns import Rows
+from bridge.core.model.numbering import counts_events
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position, WatermarkPosition
 from bridge.core.model.rows import JournalRow, RowKey
@@ -17,6 +20,9 @@ __all__ = ["Accumulator", "ParkingCounts"]
 
 
 _NOTHING_LOST: Mapping[str, int] = {}
+
+_SINGLE_ROWS = 25
+"""From an irregular row on, so many are taken singly: each cut copies the rest of the block."""
 
 
 class ParkingCounts(NamedTuple):
@@ -161,25 +167,38 @@ class Accumulator[R]:
     def _accept_block(
         self, block: EncodedBlock[R], page: PageRead[R], steps: list[BatchStep[R]]
     ) -> None:
-        """Add one step for the regular rows at the block's start, and one for each other row."""
-        regular = 0 if self._is_affected(block, page) else self._dedupe.observe_next(block.rows)
-        self._remember(block.rows[:regular])
-        if regular == len(block.rows):
-            steps.append(BatchStep(block, page.window, None))
-            return
-        if regular:
-            steps.append(BatchStep(block[:regular], page.window, None))
-        for row in block[regular:]:
-            self._accept_row(row, page, steps)
-            if self.halt is not None:
-                break
+        """Add one step for each run of regular rows, and one for each other row."""
+        while (regular := self._take_regular(block.rows, page)) < len(block.rows):
+            if regular:
+                steps.append(BatchStep(block[:regular], page.window, None))
+            end = regular + _SINGLE_ROWS
+            for row in block[regular:end]:
+                self._accept_row(row, page, steps)
+                if self.halt is not None:
+                    return
+            if end >= len(block.rows):
+                return
+            block = block[end:]
+        steps.append(BatchStep(block, page.window, None))
 
-    def _is_affected(self, block: EncodedBlock[R], page: PageRead[R]) -> bool:
-        """Return whether an entity of the block is parked, or has late or lost events."""
+    def _take_regular(self, rows: Rows, page: PageRead[R]) -> int:
+        """Observe the first rows that are new, in order and free to go; return their number."""
+        if (affected := self._first_affected(rows, page)) is not None:
+            rows = rows[:affected]
+        if counts_events(page.end):  # each number is new
+            return len(rows)
+        regular = self._dedupe.observe_next(rows)
+        self._remember(islice(rows, regular))
+        return regular
+
+    def _first_affected(self, rows: Rows, page: PageRead[R]) -> int | None:
+        """Return the index of a row that is late, or whose entity is parked or has lost events."""
         parked, lost = self._parking.keys, self._lost
-        return bool(parked or lost or page.late) and any(
-            row[0] in parked or row[0] in lost or row[:2] in page.late for row in block.rows
-        )
+        if parked or lost or page.late:
+            for at, key in enumerate(zip(rows.persistence_ids, rows.sequence_nrs, strict=True)):
+                if key[0] in parked or key[0] in lost or key in page.late:
+                    return at
+        return None
 
     def _accept_row(self, row: EncodedRow[R], page: PageRead[R], steps: list[BatchStep[R]]) -> None:
         result = self._dedupe.observe(row.persistence_id, row.sequence_nr)
@@ -259,7 +278,7 @@ class Accumulator[R]:
             return True
         return row.source is not None and row.source in self._recent
 
-    def _remember(self, rows: Sequence[JournalRow]) -> None:
+    def _remember(self, rows: Iterable[JournalRow]) -> None:
         if self._settings.writers_reuse_numbers:
             self._recent.add(rows)
 

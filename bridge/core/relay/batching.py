@@ -4,12 +4,13 @@ The publisher enforces a fourth limit, time, by committing early. If throttled o
 not accept a transaction in time, its rows are retried in smaller ones.
 """
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
+from functools import cached_property
 from typing import NamedTuple
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.parking import ParkingChange
 from bridge.core.model.positions import Position, SortKey
 from bridge.core.model.published_head import PublishedHead
@@ -69,7 +70,7 @@ class EncodedRow[R](NamedTuple):
     problem_code: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class EncodedBlock[R]:
     """Consecutive rows that can all be sent; never empty.
 
@@ -80,20 +81,34 @@ class EncodedBlock[R]:
             rebuilt each time that they are read.
     """
 
-    rows: Sequence[JournalRow]
+    rows: Rows
     records: Sequence[tuple[R, ...]]
     sizes: Sequence[int]
     targets: Sequence[Targets]
 
+    @cached_property
+    def rows_by_targets(self) -> Mapping[Targets, int]:
+        """How many rows have each item of `targets`; there are few distinct ones."""
+        return Counter(self.targets)
+
+    @cached_property
+    def partitions(self) -> Counter[tuple[str, int]]:
+        """The number of records in each (topic, partition)."""
+        found = Counter[tuple[str, int]]()
+        for targets, rows in self.rows_by_targets.items():
+            for partition in targets:
+                found[partition] += rows
+        return found
+
     @property
-    def partitions(self) -> Iterator[tuple[str, int]]:
-        """(topic, partition) of each record."""
-        return chain.from_iterable(self.targets)
+    def without_topic(self) -> int:
+        """The number of rows without a record."""
+        return self.rows_by_targets.get((), 0)
 
     @property
     def place(self) -> SortKey:
         """The sort key of the last row."""
-        return self.rows[-1].place
+        return self.rows.places[-1]
 
     @property
     def size(self) -> int:
@@ -168,7 +183,7 @@ class BatchStep[R](NamedTuple):
         if self.parking and self.parking.released:
             return 0
         if isinstance(self.row, EncodedBlock):
-            return self.row.targets.count(())
+            return self.row.without_topic
         return int(self.row is not None and not self.row.records)
 
     @property
@@ -203,9 +218,11 @@ class _Chunk[R]:
         partitions: set[tuple[str, int]] = set()
         for step in steps:
             if (row := step.row) is not None:
-                targets = row.targets if isinstance(row, EncodedBlock) else (row.partitions,)
                 # A row without records still takes a step.
-                records += sum(map(len, targets)) + targets.count(())
+                if isinstance(row, EncodedBlock):
+                    records += row.partitions.total() + row.without_topic
+                else:
+                    records += len(row.partitions) or 1
                 size += row.size
                 partitions.update(row.partitions)
             elif step.heads:

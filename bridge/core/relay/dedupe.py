@@ -7,10 +7,11 @@ sequence number at or below the entity's last one; only the numbers seen so far 
 A number alone makes no duplicate, because an application may delete a stream and begin it again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from enum import Enum
 from operator import itemgetter
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.rows import JournalRow
 
 __all__ = ["REUSED_NUMBER", "DedupeResult", "DedupeWindow", "RecentRows"]
@@ -77,10 +78,10 @@ class DedupeWindow:
             return _NEXT
         return run.classify_old(sequence_nr)
 
-    def observe_next(self, rows: Sequence[JournalRow]) -> int:
+    def observe_next(self, rows: Rows) -> int:
         """Observe rows up to the first that is not `NEXT`, excluding it; return their number."""
-        for count, row in enumerate(rows):
-            persistence_id, sequence_nr = row[0], row[1]
+        keys = zip(rows.persistence_ids, rows.sequence_nrs, strict=True)
+        for count, (persistence_id, sequence_nr) in enumerate(keys):
             run = self._young.get(persistence_id)
             if run is not None and run.head + 1 == sequence_nr:  # an event store
                 run.head = sequence_nr
@@ -123,7 +124,7 @@ class RecentRows:
         digest = hash(_content(row))
         return digest in self._young or digest in self._old
 
-    def add(self, rows: Sequence[JournalRow]) -> None:
+    def add(self, rows: Iterable[JournalRow]) -> None:
         """Remember rows."""
         if len(self._young) >= self._max_rows:
             self._old, self._young = self._young, set()

@@ -4,15 +4,17 @@ The topic is the only record of progress. It is read after earlier runs have bee
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from contextlib import ExitStack, closing
 from dataclasses import replace
+from itertools import pairwise
+from typing import cast
 
 from bridge.admin.context import JournalContext
 from bridge.admin.progress import ProgressCallback
 from bridge.clock import wall_clock_ms
 from bridge.core.model.rows import JournalRow
-from bridge.core.relay.batching import Encoded, EncodedBlock, single_rows
+from bridge.core.relay.batching import Encoded, EncodedRow
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.errors import ConfigError, OperatorError, SetupError
 from bridge.kafka.acl.required import replay_transactional_id
@@ -27,7 +29,7 @@ from bridge.reconcile.selection import EventFilter
 from bridge.reconcile.verdict import IfUnknown
 from bridge.reconcile.whole_journal import shown_key
 from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
-from bridge.records.lazy_records import LazyRecords
+from bridge.records.record_block import RecordBlock, RecordsByRow
 from bridge.records.transactions import TransactionRecords
 from bridge.relay.shard_factory import BATCH_BYTES
 
@@ -127,18 +129,14 @@ class Replay:
         topics = dict.fromkeys(encoder.topics_of(rows), target)
         preferred = set(map(self._context.names.of_tag, self._wanted.tags))
         for encoded in encoder.encode_page(rows, topics, wall_clock_ms()):
-            if isinstance(encoded, EncodedBlock) and isinstance(encoded.records, LazyRecords):
-                records = encoded.records.redirected(target.name, _HEADER)
-                yield replace(encoded, records=records, targets=records.targets)
-                continue
-            for row in single_rows([encoded]):
-                if row.problem:
-                    raise self._refusal(row.problem, "change the topic's limit or correct the row")
-                record = next((r for r in row.records if r.topic in preferred), row.records[0])
-                if "compact" in target.cleanup_policy:  # JSON's null deletes only in such topics
-                    record = next((r for r in row.records if r.value is None), record)
-                record = record._replace(topic=target.name, headers=[*record.headers, _HEADER])
-                yield row._replace(records=(record,), partitions=(record[:2],))
+            if isinstance(encoded, EncodedRow):
+                why = str(encoded.problem)
+                raise self._refusal(why, "change the topic's limit or correct the row")
+            by_row = cast("RecordsByRow", encoded.records)
+            block = _one_for_each_row(by_row, preferred, "compact" in target.cleanup_policy)
+            block = block.redirected(target.name, *_HEADER)
+            records = RecordsByRow(block, range(len(by_row) + 1))
+            yield replace(encoded, records=records, targets=block.targets)
 
     def _check(self, failure: Failed | None) -> None:
         if failure is not None and failure.verdict is Verdict.FENCED:
@@ -179,3 +177,22 @@ def _require_other_topic(context: JournalContext, topic: str) -> None:
         topic == used.name for stored in context.cursors() for used in stored.cursor.topics
     ):
         raise ConfigError(f"--to {topic}: the relays publish to this topic, or could", hint)
+
+
+def _one_for_each_row(
+    by_row: RecordsByRow, preferred: Set[str | None], compacts: bool
+) -> RecordBlock:
+    """Pick each row's record in a preferred topic, or else its first.
+
+    A target that `compacts` gets any tombstone, because JSON's null deletes only in such topics.
+    """
+    whole = by_row.whole
+    if by_row.starts[-1] - by_row.starts[0] == len(by_row):
+        return by_row.block
+
+    def rank(at: int) -> tuple[bool, bool]:
+        [(topic, _)] = whole.targets[at]
+        return compacts and whole.values[at] is None, topic in preferred
+
+    chosen = [max(range(start, end), key=rank) for start, end in pairwise(by_row.starts)]
+    return whole.picked(lambda column: [column[at] for at in chosen])

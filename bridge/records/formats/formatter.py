@@ -1,48 +1,45 @@
-"""Apply a journal's row transforms and record format."""
+"""Apply a journal's row transforms and record format to a block of raw records."""
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from dataclasses import replace
-from itertools import repeat
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from bridge.core.model.partitioners import KeyHash, java_hash
-from bridge.core.model.rows import JournalRow, new_row
-from bridge.records.digest import digest_header, digest_texts
+from bridge.core.model.columns import Rows
+from bridge.core.model.rows import JournalRow
+from bridge.records.digest import digest_texts
 from bridge.records.formats.base import RecordFormat, RowTransform, UnencodableError
-from bridge.records.header_columns import HeaderColumn, framed_by_record, headers_by_record
+from bridge.records.header_columns import HeaderColumn, last_headers
 from bridge.records.headers import (
     DIGEST_HEADER,
     FORMAT_HEADER,
+    OWN_HEADERS,
     Header,
     HeaderFactory,
+    LastHeaders,
     ReservedHeaderError,
 )
-from bridge.records.lazy_records import LazyRecords
-from bridge.records.outbound import OutboundRecord, new_record
+from bridge.records.outbound import OutboundRecord
+from bridge.records.record_block import RecordBlock
 from bridge.records.record_bytes import framed_headers
 
-__all__ = ["BlockError", "Formatter"]
+__all__ = ["Formatter"]
 
-_OTHER_ERRORS = (UnicodeEncodeError, ReservedHeaderError, RecursionError)
+_ROW_ERRORS = (UnencodableError, UnicodeEncodeError, ReservedHeaderError, RecursionError)
 
-
-class BlockError(Exception):
-    """The row at `index` of a block does not fit the format.
-
-    It must not be formatted again, because the events that wait for a schema are counted.
-    """
-
-    def __init__(self, index: int, error: UnencodableError) -> None:
-        super().__init__(index, error)
-        self.index, self.error = index, error
+_Errors = dict[int, UnencodableError]
+"""Why some records do not fit the format, by their index."""
 
 
-class _Block(NamedTuple):
-    """For each row: its value, its last headers, and those as `framed_headers` returns them."""
+_Record = tuple[bytes, bytes | None, Sequence[Header], bytes]
+"""A key, a value, the last headers, and those as `framed_headers` returns them."""
 
-    values: Sequence[bytes]
-    last_headers: Sequence[Sequence[Header]]
-    framed: list[bytes]
+
+class _Written(NamedTuple):
+    """A format's records by column, without the two headers that end all of them."""
+
+    keys: Sequence[bytes]
+    values: Sequence[bytes | None]
+    last: LastHeaders
 
 
 class Formatter:
@@ -50,114 +47,118 @@ class Formatter:
 
     Args:
         source: the value of ``ce_source``.
-        key_hash: picks the partition of a key that the format has changed.
     """
 
     def __init__(
-        self,
-        source: str,
-        record_format: RecordFormat,
-        transforms: Sequence[RowTransform] = (),
-        key_hash: KeyHash = java_hash,
+        self, source: str, record_format: RecordFormat, transforms: Sequence[RowTransform] = ()
     ) -> None:
-        self._key_hash = key_hash
         self.publishes_null = record_format.publishes_null
-        self.formats_blocks = record_format.keeps_envelope
         self._format = record_format
-        self._format_header = (FORMAT_HEADER, record_format.name)
         self._transforms = transforms
         self._headers = HeaderFactory(source)
 
     def format(
-        self, stored: JournalRow, raw: OutboundRecord, partitions: int, *, deletes: bool = False
-    ) -> OutboundRecord:
-        """Return the record to publish for a row. Raises the errors of `RecordFormat.write`.
+        self, stored: Rows, raw: RecordBlock, tombstones: Set[int]
+    ) -> tuple[RecordBlock, _Errors]:
+        """Return the records to publish, and the errors of those whose rows are to be parked.
+
+        A key may change, and with it the partition; that is left to the caller.
 
         Args:
-            partitions: the partition count of the record's topic.
-            deletes: the record is a tombstone.
-        """
-        # Transforms and formats know a deletion only as NULL, although JSON's null is one too.
-        row = stored._replace(payload=None) if deletes else stored
-        record = raw
-        rewrite = self._format.tombstone if deletes else self._format.rewrite
-        try:
-            for transform in self._transforms:
-                row = transform(row)
-            if row is not stored:
-                record = raw._replace(value=row.payload, headers=self._headers.envelope(row)[2])
-            topic, partition, key, value, timestamp_ms, headers = rewrite(row, record)
-        except (UnicodeEncodeError, ReservedHeaderError) as e:
-            raise UnencodableError(f"it holds text that a record cannot hold ({e})") from e
-        except RecursionError as e:
-            raise UnencodableError("its payload is nested too deeply") from e
-        if key != raw.key:
-            partition = self._key_hash(key) % partitions
-        headers = [*headers, self._format_header, digest_header(stored, value)]
-        return new_record((topic, partition, key, value, timestamp_ms, headers))
-
-    def format_block(self, raw: LazyRecords) -> LazyRecords | None:
-        """Return what `format` would for each record; None if a row needs `format`.
+            stored: the row of each record; at least one. The records of one row share its object.
+            tombstones: the indexes of the records that delete their key.
 
         Raises:
-            BlockError: a row is to be parked.
             BridgeError: the schema registry failed.
         """
-        try:
-            rows = raw.rows
-            for transform in self._transforms:
-                rows = list(map(transform, rows))
-        except (UnencodableError, *_OTHER_ERRORS):
-            return None
-        columns = list(zip(*rows, strict=True))
-        if self._transforms and self._headers.parts(columns) is None:
-            return None
-        ids, numbers, _, tags, times, event_types, _, _, places = columns
-        try:
-            written = self._by_column(rows, columns) or self._by_row(rows, raw)
-        except _OTHER_ERRORS:
-            return None
-        if written is None:
-            return None
-        values, last_headers, framed = written
-        formatted = (ids, numbers, values, tags, times, event_types, repeat(None), last_headers)
-        return replace(
-            raw,
-            rows=list(map(new_row, zip(*formatted, places, strict=False))),
-            kinds=self._headers.kinds(zip(event_types, repeat(None), tags, strict=False)),
-            framed_metadata=framed,
-        )
-
-    def _by_column(self, rows: Sequence[JournalRow], columns: Sequence[Any]) -> _Block | None:
-        """Return None unless the format writes these rows at once."""
-        # A digest is that of the stored row, which a transform has replaced.
-        if self._transforms or (written := self._format.write_block(rows)) is None:
-            return None
-        _, _, payloads, _, _, event_types, *_ = columns
-        headers = [
-            *written.headers,
+        errors: _Errors = {}
+        rows = stored
+        if self._transforms or tombstones:
+            rows = self._transformed(stored, tombstones, errors)
+        written = self._at_once(rows, raw) if rows is stored else None
+        keys, values, last = written or self._singly(stored, rows, raw, tombstones, errors)
+        digests = digest_texts(stored.payloads, stored.event_types, values)
+        ending = [
             HeaderColumn(FORMAT_HEADER, [self._format.name] * len(rows)),
-            HeaderColumn(DIGEST_HEADER, digest_texts(payloads, event_types, written.values)),
+            HeaderColumn(DIGEST_HEADER, digests),
         ]
-        return _Block(written.values, headers_by_record(headers), framed_by_record(headers))
+        own = None
+        if self._format.keeps_envelope:  # the format has written the content type
+            own = self._headers.own(replace(rows, content_types=[None] * len(rows), built=None))
+        last = last.followed_by(last_headers(ending))
+        return raw._replace(keys=keys, values=values, own=own, last=last), errors
 
-    def _by_row(self, rows: Sequence[JournalRow], raw: LazyRecords) -> _Block | None:
-        """Return None unless the topics of each row share a value."""
-        write, varies, found = self._format.write, self._format.varies_by_topic, list[Any]()
+    def _transformed(self, stored: Rows, tombstones: Set[int], errors: _Errors) -> Rows:
+        """Return the rows that the format gets; one that fails stays as it is."""
+        rows = list(stored)
+        for at, row in enumerate(rows):
+            # Transforms and formats know a deletion only as NULL, although JSON's null is one too.
+            changed = row._replace(payload=None) if at in tombstones else row
+            try:
+                for transform in self._transforms:
+                    changed = transform(changed)
+                self._headers.require_valid(changed)
+            except _ROW_ERRORS as e:
+                errors[at] = _unencodable(e)
+            else:
+                rows[at] = changed
+        return Rows.of(rows)
+
+    def _at_once(self, rows: Rows, raw: RecordBlock) -> _Written | None:
+        """Return None unless the format writes these rows as a block."""
+        if not (self._format.keeps_envelope and all(rows.payloads)):
+            return None
         try:
-            for stored, row, targets in zip(raw.rows, rows, raw.targets, strict=True):
-                if not targets:  # it has no record, so it need not fit the format
-                    found.append((b"", []))
-                    continue
-                value, headers = written = write(row, targets[0][0])
-                if value is None:
-                    return None
-                for topic, _ in targets[1:] if varies else ():
-                    if write(row, topic) != written:
-                        return None
-                headers += self._format_header, digest_header(stored, value)
-                found.append(written)
-        except UnencodableError as e:
-            raise BlockError(len(found), e) from e
-        values, last_headers = zip(*found, strict=True)
-        return _Block(values, last_headers, list(map(framed_headers, last_headers)))
+            if written := self._format.write_block(rows):
+                return _Written(raw.keys, written.values, last_headers(written.headers))
+        except _ROW_ERRORS:
+            pass  # `_singly` finds the row
+        return None
+
+    def _singly(
+        self, stored: Rows, rows: Rows, raw: RecordBlock, tombstones: Set[int], errors: _Errors
+    ) -> _Written:
+        """Write each record, but none of a row after its first error.
+
+        The events that wait for a schema are counted as they are written.
+        """
+        needs_records = tombstones or not self._format.keeps_envelope
+        records = self._raw_records(rows, raw) if needs_records else []
+        written: list[_Record] = []
+        previous, topic_matters = None, self._format.varies_by_topic or needs_records
+        columns = zip(stored, rows, raw.keys, raw.targets, strict=True)
+        for at, (source, row, key, [(topic, _)]) in enumerate(columns):
+            is_copy, previous = source is previous, source
+            if is_copy and at - 1 in errors:
+                errors.setdefault(at, errors[at - 1])
+            found = written[-1] if is_copy else (key, None, (), b"")
+            if at not in errors and (topic_matters or not is_copy):
+                try:
+                    if records:
+                        found = self._rewritten(row, records[at], at in tombstones)
+                    else:
+                        value, headers = self._format.write(row, topic)
+                        found = key, value, headers, framed_headers(headers)
+                except _ROW_ERRORS as e:
+                    errors[at] = _unencodable(e)
+            written.append(found)
+        keys, values, lists, framed = zip(*written, strict=True)
+        return _Written(keys, values, LastHeaders(lists, list(map(len, lists)), framed))
+
+    def _raw_records(self, rows: Rows, raw: RecordBlock) -> list[OutboundRecord]:
+        """Build the raw records of rows that may have been transformed."""
+        own, last = self._headers.own(rows), self._headers.last(rows.metadata)
+        return list(raw._replace(values=rows.payloads, own=own, last=last).records())
+
+    def _rewritten(self, row: JournalRow, raw: OutboundRecord, is_tombstone: bool) -> _Record:
+        record = (self._format.tombstone if is_tombstone else self._format.rewrite)(row, raw)
+        headers = record.headers[OWN_HEADERS:] if self._format.keeps_envelope else record.headers
+        return record.key, record.value, headers, framed_headers(headers)
+
+
+def _unencodable(error: Exception) -> UnencodableError:
+    if isinstance(error, UnencodableError):
+        return error
+    if isinstance(error, RecursionError):
+        return UnencodableError("its payload is nested too deeply")
+    return UnencodableError(f"it holds text that a record cannot hold ({error})")

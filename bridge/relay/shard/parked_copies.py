@@ -1,13 +1,12 @@
 """Give events that will be parked their original rows, and read their copies for a release."""
 
-from collections.abc import Callable, Mapping, Sequence, Set
-from itertools import chain
-from operator import itemgetter
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from itertools import chain, groupby
 
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.rows import JournalRow, Original, UnreadableRow, original_of, with_original
 from bridge.core.model.sharding import Shard
-from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow
+from bridge.core.relay.batching import Encoded, EncodedRow
 from bridge.core.relay.effects import ReadParked
 from bridge.errors import OperatorError
 from bridge.records.encoder import OutboundRecord
@@ -33,14 +32,7 @@ def with_originals(
     ids = {row.persistence_id for row in rows if isinstance(row, EncodedRow) and row.problem}
     if not (ids := ids.union(parked)):
         return rows
-    page: list[Encoded[OutboundRecord]] = []
-    for encoded in rows:
-        if isinstance(encoded, EncodedBlock) and not ids.isdisjoint(
-            map(itemgetter(0), encoded.rows)
-        ):
-            page += encoded
-        else:
-            page.append(encoded)
+    page = [part for encoded in rows for part in _singled_out(encoded, ids)]
     sources = {
         at: row.source
         for at, row in enumerate(page)
@@ -53,6 +45,20 @@ def with_originals(
         else row
         for at, row in enumerate(page)
     ]
+
+
+def _singled_out(
+    encoded: Encoded[OutboundRecord], ids: Set[str]
+) -> Iterator[Encoded[OutboundRecord]]:
+    """Cut the rows of some entities out of a block."""
+    if isinstance(encoded, EncodedRow):
+        yield encoded
+        return
+    start = 0
+    for is_single, run in groupby(map(ids.__contains__, encoded.rows.persistence_ids)):
+        end = start + len(list(run))
+        yield from encoded[start:end] if is_single else [encoded[start:end]]
+        start = end
 
 
 def _with_original(

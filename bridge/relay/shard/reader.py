@@ -2,10 +2,13 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import repeat
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
 from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ReleaseRequest
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.partitioners import java_hash
+from bridge.core.model.rows import JournalRow, persistence_id_bytes
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import Encoded, single_rows
 from bridge.core.relay.effects import (
@@ -32,6 +35,7 @@ from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.records.dead_letters import ParkingRecords
 from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
 from bridge.records.parked_codec import ParkedLedger
+from bridge.records.partitioning import partitions_of
 from bridge.records.routing import require_same_routing
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.idle_reads import IdleReads
@@ -80,6 +84,7 @@ class ShardOutput:
 
         The topics include those of the rows that the filter drops, so that the cursor lists them.
         """
+        found = Rows.of(found)
         lists = self.encoder.topic_lists(found)
         topics = self.catalog.usable_together(lists)
         names = {name for names in lists for name in names}
@@ -278,10 +283,7 @@ class ShardReader:
     def _read(self, effect: ReadPage) -> PageRead[OutboundRecord]:
         page = self._pages.read(effect)
         read_at_ms = self._wall_ms()
-        found = page.rows
-        if self._shard.count > 1:
-            owns = self._shard.owns
-            found = [row for row in found if owns(row[0])]
+        found = self._own(Rows.of(page.rows))
         rows, topics, batch_bytes = self._output.encode(found, read_at_ms, self._row_filter)
         kept = len(rows) if self._row_filter else len(found)  # a filter returns no blocks
         if isinstance(page, LivePage) and page.originals is not None:
@@ -294,6 +296,14 @@ class ShardReader:
             repeated=[key for key in page.repeated if self._shard.owns(key.persistence_id)],
             can_wait=self._pages.can_wait, heads=page.heads,
         )  # fmt: skip
+
+    def _own(self, rows: Rows) -> Rows:
+        """Return the rows that `Shard.owns`, without a hash in Python for each."""
+        if self._shard.count == 1:
+            return rows
+        keys = map(persistence_id_bytes, rows.persistence_ids)
+        shards = partitions_of(java_hash, keys, repeat(self._shard.count))
+        return rows.where([shard == self._shard.number for shard in shards])
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:
         entity = effect.entity

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.positions import BackfillPosition, SequencePosition, WalPosition
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.accumulator import Accumulator
@@ -26,7 +27,7 @@ def _block(keys):
     rows = [JournalRow(*key, b"", (), 0, None, None, (), (at + 1,)) for at, key in enumerate(keys)]
     partitions = [tuple((key[0], n) for n in range(key.sequence_nr % 3)) for key in keys]
     records = [(f"{key[0]}/{key[1]}",) * len(of) for key, of in zip(keys, partitions, strict=True)]
-    return EncodedBlock(rows, records, [10 * key.sequence_nr for key in keys], partitions)
+    return EncodedBlock(Rows.of(rows), records, [10 * key.sequence_nr for key in keys], partitions)
 
 
 def _transactions(encoded, settings, late=(), lost=None):

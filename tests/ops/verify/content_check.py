@@ -27,7 +27,7 @@ def _differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple
         if isinstance(row, UnreadableRow) or row.payload is None:
             continue
         try:
-            key, _, headers, _ = HeaderFactory("").envelope(row)
+            key, headers = row.persistence_id.encode(), HeaderFactory("").of_row(row)
             encoded = {name: v if isinstance(v, bytes) else v.encode() for name, v in headers}
         except ReservedHeaderError, UnicodeEncodeError:
             continue

@@ -2,6 +2,7 @@
 
 import json
 from functools import partial
+from itertools import chain
 
 import pytest
 from hypothesis import given
@@ -19,7 +20,7 @@ from bridge.records.formats.base import RawFormat, UnencodableError
 from bridge.records.formats.cloudevents import CloudEventsFormat
 from bridge.records.formats.formatter import Formatter
 from bridge.records.formats.transforms import type_from_payload
-from bridge.records.lazy_records import LazyRecords
+from bridge.records.record_block import RecordsByRow
 from bridge.records.record_bytes import record_fields
 from bridge.records.topic_names import TopicNames
 from tests.records.formats.encoding import SOURCE
@@ -50,7 +51,7 @@ def _debezium(**settings):
 
 _SCHEMA = AvroSchema(json.dumps(record(kind="string")))
 _TRANSFORMS = (unwrap, partial(type_from_payload, ("kind",)))
-_IN_BLOCKS = {
+_FORMATS = {
     "raw, unwrapped": (RawFormat(), _TRANSFORMS),
     "json": (CloudEventsFormat(SOURCE), ()),
     "json, unwrapped": (CloudEventsFormat(SOURCE), _TRANSFORMS),
@@ -59,9 +60,6 @@ _IN_BLOCKS = {
     "debezium": (_debezium(), ()),
     "debezium, expanded": (_debezium(value_converter="json", expand_json=True), ()),
     "debezium, avro": (_debezium(value_converter="avro", tombstones=True), ()),
-}
-_FORMATS = {
-    **_IN_BLOCKS,
     "debezium, other key": (_debezium(key_converter="json"), ()),
     "debezium, ce_id taken": (_debezium(headers="id:ce_id"), ()),
 }
@@ -94,18 +92,21 @@ def _encoder(record_format, transforms=(), **options):
     return RowEncoder(names, SOURCE, formatter=formatter, **options)
 
 
+def _each_alone(encoder, rows):
+    return [alone for one in rows for alone in encoder.encode([one], _TOPICS, 1)]
+
+
 @pytest.mark.parametrize("name", _FORMATS)
 @given(rows=st.lists(_ROWS, min_size=1, max_size=6))
 def test_blocks_hold_what_single_rows_would(name, rows):
     encoder = _encoder(*_FORMATS[name], block_rows=2)
     page = encoder.encode_page(rows, _TOPICS, 1)
-    for found, alone in zip(single_rows(page), encoder.encode(rows, _TOPICS, 1), strict=True):
-        assert found._replace(size=alone.size) == alone
+    for found, alone in zip(single_rows(page), _each_alone(encoder, rows), strict=True):
+        assert found == alone
         assert found.size >= sum(map(exact_size, found.records))
-    for records in (one.records for one in page if isinstance(one.records, LazyRecords)):
-        for fields, copies in zip(records.fields(), records, strict=True):
-            encoded = [record_fields(one.key, one.value, one.headers) for one in copies]
-            assert encoded == [fields] * len(copies)
+    for records in (one.records for one in page if isinstance(one.records, RecordsByRow)):
+        encoded = [record_fields(one.key, one.value, one.headers) for one in chain(*records)]
+        assert encoded == records.block.fields()
 
 
 def _varied(number):
@@ -115,14 +116,17 @@ def _varied(number):
     return row(f"o-{number}", payload=payload, tags=tags, event_type="Paid", metadata=metadata)
 
 
-@pytest.mark.parametrize("name", _IN_BLOCKS)
+@pytest.mark.parametrize("name", _FORMATS)
 def test_varied_rows_are_formatted_as_a_block_that_can_be_cut(name):
-    rows, encoder = list(map(_varied, range(7))), _encoder(*_IN_BLOCKS[name])
+    rows, encoder = list(map(_varied, range(7))), _encoder(*_FORMATS[name])
     [block] = encoder.encode_page(rows, _TOPICS, 1)
     assert isinstance(block, EncodedBlock)
     assert block.rows == rows
-    assert block[:2].records.fields() + block[2:].records.fields() == block.records.fields()
-    assert list(block.records) == [one.records for one in encoder.encode(rows, _TOPICS, 1)]
+    assert (
+        block[:2].records.block.fields() + block[2:].records.block.fields()
+        == block.records.block.fields()
+    )
+    assert list(block.records) == [one.records for one in _each_alone(encoder, rows)]
 
 
 def test_each_event_that_waits_for_a_schema_is_counted_once():
@@ -135,6 +139,6 @@ def test_each_event_that_waits_for_a_schema_is_counted_once():
         return 1
 
     encoder = _encoder(AvroEnvelopeFormat(SOURCE, schema_id))
-    page = encoder.encode_page(list(map(_varied, range(5))), _TOPICS, 1)
+    page = encoder.encode(list(map(_varied, range(5))), _TOPICS, 1)
     assert [one.problem_code for one in page] == [*[None, "registry-unavailable"] * 2, None]
     assert len(waiting) == 2

@@ -6,7 +6,6 @@ from hypothesis import strategies as st
 from bridge.admin.context import JournalContext
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedBlock
-from bridge.records.lazy_records import LazyRecords
 from bridge.records.record_bytes import record_fields
 from tests.records.formats.test_shaped import _TOPIC, _config
 
@@ -70,10 +69,11 @@ def test_a_block_has_the_records_of_its_rows(members, payload, headers, contents
     config = _config({"value": payload | members, "headers": headers or {"x": "note"}})
     encoder = JournalContext(config, "outbox").encoder(None)
     rows = [_row(number, content) for number, content in enumerate(contents, start=1)]
-    expected = encoder.encode(rows, {_TOPIC.name: _TOPIC}, 0)
+    expected = [alone for row in rows for alone in encoder.encode([row], {_TOPIC.name: _TOPIC}, 0)]
     page = encoder.encode_page(rows, {_TOPIC.name: _TOPIC}, 0)
     found = [row for part in page for row in (part if isinstance(part, EncodedBlock) else [part])]
     assert list(map(_described, found)) == list(map(_described, expected))
-    if isinstance(records := page[0].records, LazyRecords):
-        each = (record for row in expected for record in row.records)
-        assert records.fields() == [record_fields(one.key, one.value, one.headers) for one in each]
+    blocks = [part.records.block for part in page if isinstance(part, EncodedBlock)]
+    each = (record for row in expected for record in row.records)
+    fields = [record_fields(one.key, one.value, one.headers) for one in each]
+    assert [found for block in blocks for found in block.fields()] == fields

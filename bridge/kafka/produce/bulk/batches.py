@@ -18,8 +18,8 @@ from google_crc32c import value as crc32c
 from bridge.clock import wall_clock_ms
 from bridge.kafka.client.offsets import PartitionId
 from bridge.records.encoder import SEND_TIME
-from bridge.records.lazy_records import LazyRecords
 from bridge.records.outbound import OutboundRecord
+from bridge.records.record_block import RecordsByRow
 from bridge.records.record_bytes import VARINTS, SmallKeyCache, record_fields, varint, with_header
 from bridge.records.transactions import TransactionRecords
 
@@ -108,13 +108,13 @@ class PendingRecords:
             return
         starts = {tp: len(queues[tp]) for tp in records.beginning}
         for part in records.parts:
-            if not isinstance(part, LazyRecords):
+            if not isinstance(part, RecordsByRow):
                 self.add(chain.from_iterable(part))
                 continue
-            entries = zip(part.fields(), part.timestamps_ms, strict=True)
-            for targets, entry in zip(part.targets, entries, strict=True):
-                for tp in targets:
-                    queues[tp].extend(entry)
+            block = part.block
+            entries = zip(block.fields(), block.timestamps_ms, strict=True)
+            for [tp], entry in zip(block.targets, entries, strict=True):
+                queues[tp] += entry
         for tp, start in starts.items():
             queues[tp][start] = with_header(queues[tp][start], records.header)
 

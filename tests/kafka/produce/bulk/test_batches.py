@@ -12,7 +12,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedBlock
 from bridge.kafka.produce.bulk.batches import PendingRecords, compression_of
 from bridge.records.encoder import OutboundRecord, RowEncoder, TopicFacts
-from bridge.records.lazy_records import LazyRecords
+from bridge.records.record_block import RecordsByRow
 from bridge.records.topic_names import TopicNames
 from bridge.records.transactions import TransactionRecords, with_transaction_header
 
@@ -105,7 +105,7 @@ def test_rows_with_own_times_trace_headers_and_any_number_of_tags_are_encoded_by
         for n, tags in enumerate([("a",), ("a", "b"), ()], start=1)
     ]
     [block] = RowEncoder(_NAMES, "/shop").encode_page(rows, _TOPICS, 1)
-    assert (type(block), type(block.records)) == (EncodedBlock, LazyRecords)
+    assert (type(block), type(block.records)) == (EncodedBlock, RecordsByRow)
 
 
 def test_a_record_without_a_timestamp_gets_the_current_time():
