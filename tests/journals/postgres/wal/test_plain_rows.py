@@ -12,6 +12,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.stream.conversion import WalRowConverter
+from bridge.journals.postgres.wal.stream.rows import WalRows
 from bridge.journals.shared.rows.plain import PlainRows
 from bridge.layouts import FixedTags, Layout, TagColumn
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading, keys
@@ -109,12 +110,14 @@ def compared(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     convert = WalRowConverter.rows
 
     def rows(converter: WalRowConverter, found: Any, first: int | None = None) -> Any:
-        events = converter._converted_here(found, None)
+        events = converter._converted_here(WalRows.of(found), None)
         were_plain.extend([events is not None] * len(found))
         if events is not None:
-            assert (events, len(found)) == converter._converted_by_server(found)
-            assert {type(row) for row in converter._converted_by_server(found)[0]} == {JournalRow}
-            assert converter._converted_here(found, 7) == with_numbers(events, 7)
+            assert (events, len(found)) == converter._converted_by_server(list(found))
+            assert {type(row) for row in converter._converted_by_server(list(found))[0]} == {
+                JournalRow
+            }
+            assert converter._converted_here(WalRows.of(found), 7) == with_numbers(events, 7)
         return convert(converter, found, first)
 
     monkeypatch.setattr(WalRowConverter, "rows", rows)

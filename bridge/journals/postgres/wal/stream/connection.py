@@ -9,6 +9,7 @@ Replies carry no flush position, with which the client could count as a synchron
 
 import secrets
 import time
+from collections.abc import Iterator
 
 import psycopg
 from psycopg import sql
@@ -18,7 +19,7 @@ from bridge.errors import UnavailableError
 from bridge.journals.log.silence import LogSilence, is_readable
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import lsn_text
-from bridge.journals.postgres.wal.stream.pgoutput import Message, parse, status_update
+from bridge.journals.postgres.wal.stream.pgoutput import COPIED_BYTES, Message, parse, status_update
 
 __all__ = ["NoPublicationError", "WalStream"]
 
@@ -94,29 +95,32 @@ class WalStream:
     def next(self, timeout_s: float, wakeup: int | None = None) -> Message | None:
         """Return the next message; None if none arrives in time, or `wakeup` is readable."""
         while True:
-            try:
-                size, data = self._pg.get_copy_data(1)
+            for data in self.arrived():
+                if (message := parse(data)) is not None:
+                    return message
+            with database_errors("reading the write-ahead log"):
+                if not self._arrives(timeout_s, wakeup):
+                    return None
+
+    def arrived(self) -> Iterator[bytes | memoryview]:
+        """Yield the messages that need no waiting, unparsed. Only a large one is a view."""
+        get_copy_data = self._pg.get_copy_data
+        try:
+            while True:
+                size, view = get_copy_data(1)
                 if size == 0:
                     # Waiting hands the interpreter lock to another thread, so look first.
                     self._pg.consume_input()
-                    size, data = self._pg.get_copy_data(1)
+                    size, view = get_copy_data(1)
                     if size == 0:
-                        if not self._arrives(timeout_s, wakeup):
-                            return None
-                        continue
+                        return
                     self._heard()
-            except psycopg.Error:
-                with database_errors("reading the write-ahead log"):  # too slow for each message
-                    raise
-            if size < 0:
-                found = self._pg.get_result()
-                error = self._ended(found.error_message if found else b"")
-                state = found and found.error_field(psycopg.pq.DiagnosticField.SQLSTATE)
-                if state == _UNDEFINED_OBJECT:
-                    raise NoPublicationError(error.what, code=error.code)
-                raise error
-            if (message := parse(data)) is not None:
-                return message
+                if size < 0:
+                    raise self._end_of_stream()
+                yield view.tobytes() if size <= COPIED_BYTES else view
+        except psycopg.Error:
+            with database_errors("reading the write-ahead log"):  # too slow for each message
+                raise
 
     def reply(self, reached: int, *, requested: bool = False) -> None:
         """Report `reached` as received, if the server has requested a reply or one is due."""
@@ -161,6 +165,14 @@ class WalStream:
     def _heard(self) -> None:
         self._is_asked = False
         self._silence.end()
+
+    def _end_of_stream(self) -> UnavailableError:
+        found = self._pg.get_result()
+        error = self._ended(found.error_message if found else b"")
+        state = found and found.error_field(psycopg.pq.DiagnosticField.SQLSTATE)
+        if state == _UNDEFINED_OBJECT:
+            return NoPublicationError(error.what, code=error.code)
+        return error
 
     @staticmethod
     def _ended(reason: bytes) -> UnavailableError:

@@ -3,7 +3,7 @@
 The WAL stream has values in text format. They are sent back to the server, one array for each
 column, and cast to the types that they were written with. So a layout means the same here as in
 every other ordering, even if the row has been deleted since. Pages of plain values skip
-that round trip; see `plain_rows`.
+that round trip; see `PlainRows`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,7 +24,7 @@ from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table_expressions import logged_source
 from bridge.journals.postgres.wal.slot import WalDatabase, read_columns
-from bridge.journals.postgres.wal.stream.decoding import Types, WalRow
+from bridge.journals.postgres.wal.stream.rows import Types, WalRow, WalRows
 from bridge.journals.shared.rows.page_builder import Content, take_page
 from bridge.journals.shared.rows.plain import LoggedColumns, PlainRows, PlainType
 from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, SORT_KEY, TEXTS, TIMESTAMP, RawRow
@@ -106,11 +106,10 @@ class WalRowConverter:
         """
         # A migration may change the columns' types between two rows, and a statement casts to one
         # set of types. So a page ends where they change.
-        _, same_types = next(groupby(found, attrgetter("types")))
-        alike = list(same_types)
+        alike = WalRows.of(found).with_first_types()
         events = self._converted_here(alike, first)
         if events is None:
-            events, used = self._converted_by_server(alike)
+            events, used = self._converted_by_server(list(alike))
             if first is not None:
                 events = with_numbers(events, first)
             return events, used
@@ -118,20 +117,17 @@ class WalRowConverter:
             events = self._without_backfill(events)
         return events, len(alike)
 
-    def _converted_here(
-        self, alike: Sequence[WalRow], first: int | None
-    ) -> Sequence[JournalRow] | None:
+    def _converted_here(self, alike: WalRows, first: int | None) -> Sequence[JournalRow] | None:
         """Convert the rows without the server; return None if any of them is not plain enough."""
-        types = alike[0].types
-        has_withheld_values = any(map(attrgetter("left_out"), alike))
+        types = alike.plans[0].types
+        has_withheld_values = any(row.left_out for row in alike.decoded().values())
         if not self._is_utf8 or isinstance(types, str) or has_withheld_values:
             return None
-        values = zip(*[row.values for row in alike], strict=True)
         logged = LoggedColumns(
             dict(zip(self._columns, map(_PLAIN_TYPES.get, types), strict=True)),
-            dict(zip(self._columns, values, strict=True)),
-            [row.committed_ms for row in alike],
-            [row.sort_key for row in alike],
+            dict(zip(self._columns, alike.values(), strict=True)),
+            alike.committed_ms,
+            alike.sort_keys,
         )
         return self._plain.events(logged, first)
 

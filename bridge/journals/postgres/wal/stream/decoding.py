@@ -5,7 +5,7 @@ changed them since.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from psycopg import sql
@@ -21,23 +21,24 @@ from bridge.journals.postgres.wal.stream.oversized_values import (
     withheld_size,
 )
 from bridge.journals.postgres.wal.stream.pgoutput import (
+    COPIED_BYTES,
     MESSAGES,
     Insert,
     RelationMessage,
+    columns_of,
+    head_of,
     is_transactional,
     message_of,
     values_of,
 )
+from bridge.journals.postgres.wal.stream.rows import RowPlan, Types, WalRow, WalRows
 from bridge.journals.postgres.wal.stream.schema_names import SchemaNames
 from bridge.layouts import reference
 from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 
-__all__ = ["Decoder", "Types", "WalRow", "WholeRow", "table_name"]
-
-Types = tuple[str, ...] | str
-"""The SQL type of each column that is read, or why the columns cannot be identified."""
+__all__ = ["Decoder", "WalRow", "WholeRow", "table_name"]
 
 _KEY_BYTES = 1_024
 """Longer values, except ids, are skipped if only keys and times are needed."""
@@ -47,38 +48,6 @@ _log = get_logger("bridge.journals")
 _HEX_PREFIX = 2
 _BOOLEANS = {b"t": "true", b"f": "false"}
 _NOTHING: Mapping[str, int] = {}
-
-
-@dataclass(slots=True)
-class WalRow:
-    """The columns of a logged row that are read.
-
-    Attributes:
-        sort_key: LSN of its commit, and its index in the transaction.
-        values: as the server prints them, in the order of `read_columns`; None for NULL.
-        left_out: sizes of the values that are over the limits, by column. They count as NULL.
-        size: bytes of the other values, roughly as stored.
-        committed_ms: the time of its commit.
-        relation: describes its table; None for a logical decoding message.
-        message: the whole row, if the decoder keeps that; see `Decoder.whole`.
-        omitted: the indexes of its columns that no setting names.
-        abridged: instead, for a row with `left_out`: all values, with placeholders for large ones.
-        stored: looks those up in the table.
-        is_stored: the table was found to have them, so `abridged` may serve as the whole row.
-    """
-
-    sort_key: tuple[int, int]
-    types: Types
-    values: list[bytes | None]
-    left_out: Mapping[str, int]
-    size: int
-    committed_ms: int = 0
-    relation: RelationMessage | None = None
-    message: bytes | None = None
-    omitted: Collection[int] = ()
-    abridged: Sequence[bytes | None] = ()
-    stored: TableLookup | None = None
-    is_stored: bool = False
 
 
 class WholeRow(NamedTuple):
@@ -94,30 +63,10 @@ class WholeRow(NamedTuple):
     omitted: Collection[int] = ()
 
 
-class _Plan(NamedTuple):
-    """How to read the rows of one relation description.
-
-    Attributes:
-        slots: for each logged column, its index among those that are read; None if it is not.
-        binary: indexes of the columns that are printed in hexadecimal.
-        names: the schema and the table, as the last two values of a journal of many tables.
-        omitted: indexes of the logged columns that the copy of a parked row must not hold.
-        mark_slots: like `slots`, for the column of `Layout.sent` alone; none without that column.
-    """
-
-    slots: Sequence[int | None]
-    types: Types
-    binary: Sequence[int]
-    names: Sequence[bytes] = ()
-    omitted: frozenset[int] = frozenset()
-    mark_slots: Sequence[int | None] = ()
-    has_boolean_mark: bool = False
-
-
-_FOREIGN = _Plan((), (), ())
+_FOREIGN = RowPlan((), 0)
 """Of a table that is not part of the journal."""
 
-_TEXT = _Plan((), ("text",), ())
+_MESSAGE_TYPES: Types = ("text",)
 
 
 class _Attribute(NamedTuple):
@@ -135,6 +84,10 @@ class Decoder:
         keeps_rows: keep each whole row that is at most about twice as large as an event may be.
         schemas: needed to decode the stream of a pattern.
         note_skipped: gets the oid of a table with the layout's columns that no pattern matches.
+
+    Attributes:
+        small_bytes: no value in a message up to this size exceeds a limit.
+        known_plans: by `head_of`, what `plan_of` would return for any next row of a relation.
     """
 
     def __init__(
@@ -163,11 +116,14 @@ class Decoder:
         self._foreign: set[int] = set()
         self._optional = {layout.binary_payload}
         self._relations: dict[int, RelationMessage] = {}
-        self._plans: dict[int, _Plan] = {}
+        self._plans: dict[int, RowPlan] = {}
+        self.small_bytes = min(self._max_bytes, COPIED_BYTES)
+        self.known_plans: dict[bytes, RowPlan] = {}
 
     def describe(self, relation: RelationMessage) -> None:
         """Record the columns that a relation's following rows have."""
         self._keep(relation)
+        self.known_plans.pop(head_of(relation.oid), None)
         self._depend_on_schema.discard(relation.oid)
         if self._schemas is not None and self._may_be_member(relation):
             self._depend_on_schema.add(relation.oid)
@@ -177,6 +133,22 @@ class Decoder:
         if self._relations.get(relation.oid) != relation:
             self._relations[relation.oid] = relation
             self._plans.pop(relation.oid, None)
+
+    def plan_of(self, row: Insert, commit_lsn: int) -> RowPlan | None:
+        """Return how to read a row of a table; None if that is not part of the journal."""
+        relation = self._relations[row.relation]
+        depends_on_schema = row.relation in self._depend_on_schema
+        if self._schemas is not None and depends_on_schema:
+            schema = self._schemas.schema_of(relation, commit_lsn)
+            if schema != relation.schema:
+                self._keep(relation := replace(relation, schema=schema))
+        plan = self._plans.get(row.relation) or self._checked_plan(relation)
+        if plan is _FOREIGN:
+            self._foreign.add(row.relation)
+            return None
+        if not depends_on_schema:
+            self.known_plans[head_of(row.relation)] = plan
+        return plan
 
     def decode(
         self, sort_key: tuple[int, int], row: Insert, *, keys_only: bool = False
@@ -188,18 +160,11 @@ class Decoder:
         max_bytes = _KEY_BYTES if keys_only else self._max_bytes
         if row.relation == MESSAGES:
             return self._message(sort_key, row, max_bytes)
-        relation = self._relations[row.relation]
-        if self._schemas is not None and row.relation in self._depend_on_schema:
-            schema = self._schemas.schema_of(relation, sort_key[0])
-            if schema != relation.schema:
-                self._keep(relation := replace(relation, schema=schema))
-        plan = self._plans.get(row.relation) or self._checked_plan(relation)
-        if plan is _FOREIGN:
-            self._foreign.add(row.relation)
+        plan, relation = self.plan_of(row, sort_key[0]), self._relations[row.relation]
+        if plan is None or not all(self._are_unsent([row.message], [plan])):
             return None
-        if plan.mark_slots and self._is_sent(row, plan):
-            return None
-        values, size = values_of(row, plan.slots, len(self._columns))
+        values = values_of(row.message, plan.slots, plan.width)
+        size = sum(map(len, filter(None, values)))
         if plan.names:
             values[-2:] = plan.names
         left_out, message = _NOTHING, row.message
@@ -218,14 +183,26 @@ class Decoder:
             self._abridge(found, row, relation, plan)
         return found
 
-    def _is_sent(self, row: Insert, plan: _Plan) -> bool:
-        """Return whether a row was inserted with a poller's mark."""
-        [value], _ = values_of(row, plan.mark_slots, 1)
-        if value is None or (mark := self._table.layout.sent) is None:
-            return False
-        return mark.matches(_BOOLEANS[bytes(value)] if plan.has_boolean_mark else bytes(value))
+    def unsent(self, rows: WalRows) -> WalRows:
+        """Leave out the rows that were inserted with a poller's mark, as `decode` does."""
+        if self._table.layout.sent is None:
+            return rows
+        is_unsent = self._are_unsent(rows.contents, rows.plans)
+        return rows if all(is_unsent) else rows.where(is_unsent)
 
-    def _abridge(self, found: WalRow, row: Insert, relation: RelationMessage, plan: _Plan) -> None:
+    def _are_unsent(self, messages: Sequence[Any], plans: Sequence[RowPlan]) -> list[bool]:
+        if (mark := self._table.layout.sent) is None:
+            return [True] * len(plans)
+        [values] = columns_of(messages, [plan.mark_slots for plan in plans], 1)
+        return [
+            value is None
+            or not mark.matches(_BOOLEANS[bytes(value)] if plan.has_boolean_mark else bytes(value))
+            for value, plan in zip(values, plans, strict=True)
+        ]
+
+    def _abridge(
+        self, found: WalRow, row: Insert, relation: RelationMessage, plan: RowPlan
+    ) -> None:
         if isinstance(plan.types, str):
             return
         width = len(relation.columns)
@@ -235,7 +212,7 @@ class Decoder:
             else placeholder(view)
             if len(view) > self._max_bytes
             else bytes(view)
-            for view in values_of(row, range(width), width)[0]
+            for view in values_of(row.message, range(width), width)
         ]
         found.omitted = plan.omitted
         found.size += sum(map(len, filter(None, found.abridged)))
@@ -248,7 +225,7 @@ class Decoder:
             return None if row.left_out else WholeRow(None, row.values, row.committed_ms)
         if row.message is not None:
             width = len(row.relation.columns)
-            values, _ = values_of(Insert(row.relation.oid, row.message), range(width), width)
+            values = values_of(row.message, range(width), width)
         elif row.is_stored:
             values = list(row.abridged)
         else:
@@ -260,7 +237,7 @@ class Decoder:
         """Return the columns that are read, from a row that belonged to the journal."""
         relation, size = row.relation, sum(map(len, filter(None, row.values)))
         if relation is None:
-            types = _TEXT.types if self._prefix else "it was a message, and no row"
+            types = _MESSAGE_TYPES if self._prefix else "it was a message, and no row"
             return WalRow(sort_key, types, [*row.values], _NOTHING, size, row.committed_ms)
         self.describe(relation)
         plan = self._plans.get(relation.oid) or self._plan(relation)
@@ -275,7 +252,7 @@ class Decoder:
         left_out |= self._copy_within(values, plan, self._max_bytes)
         return WalRow(sort_key, types, values, left_out, size, row.committed_ms, relation)
 
-    def _picked(self, plan: _Plan, whole: Sequence[bytes | None]) -> list[bytes | None]:
+    def _picked(self, plan: RowPlan, whole: Sequence[bytes | None]) -> list[bytes | None]:
         values: list[bytes | None] = [None] * len(self._columns)
         for slot, value in zip(plan.slots, whole, strict=True):
             if slot is not None:
@@ -285,7 +262,11 @@ class Decoder:
         return values
 
     def _fetch_withheld(
-        self, stored: TableLookup, plan: _Plan, values: list[bytes | None], left_out: dict[str, int]
+        self,
+        stored: TableLookup,
+        plan: RowPlan,
+        values: list[bytes | None],
+        left_out: dict[str, int],
     ) -> str | None:
         """Replace each placeholder by its value, or add it to `left_out`; return any problem."""
         for slot, name in enumerate(self._columns):
@@ -308,14 +289,14 @@ class Decoder:
             report_loss(_log.warning, LossCause.MESSAGE, prefix=self._table.message_prefix)
             return None
         if len(content) > max_bytes:
-            return WalRow(sort_key, _TEXT.types, [None], {MESSAGE: len(content)}, 0)
+            return WalRow(sort_key, _MESSAGE_TYPES, [None], {MESSAGE: len(content)}, 0)
         # The server takes only text. These escapes are invalid in JSON, so the event is parked.
         text = bytes(content).replace(b"\0", rb"\x00")
         if self._is_utf8:
             text = text.decode("utf-8", "backslashreplace").encode()
-        return WalRow(sort_key, _TEXT.types, [text], _NOTHING, len(text))
+        return WalRow(sort_key, _MESSAGE_TYPES, [text], _NOTHING, len(text))
 
-    def _copy_within(self, values: list[Any], plan: _Plan, max_bytes: int) -> dict[str, int]:
+    def _copy_within(self, values: list[Any], plan: RowPlan, max_bytes: int) -> dict[str, int]:
         """Replace each value by a copy, or drop it; return the sizes of the dropped ones."""
         left_out: dict[str, int] = {}
         for slot, (name, view) in enumerate(zip(self._columns, values, strict=True)):
@@ -331,13 +312,13 @@ class Decoder:
                 values[slot], left_out[name] = None, size
         return left_out
 
-    def _checked_plan(self, relation: RelationMessage) -> _Plan:
+    def _checked_plan(self, relation: RelationMessage) -> RowPlan:
         if not (self._is_member if self._table.is_pattern else self._is_journal)(relation):
             self._plans[relation.oid] = _FOREIGN
             return _FOREIGN
         return self._plan(relation)
 
-    def _plan(self, relation: RelationMessage) -> _Plan:
+    def _plan(self, relation: RelationMessage) -> RowPlan:
         logged = [name for name, _ in relation.columns]
         oids = ",".join(str(oid) for _, oid in relation.columns)
         casts = self._database.execute("cast_types", oids=sql.Literal(f"{{{oids}}}"))
@@ -367,11 +348,13 @@ class Decoder:
         # be gone by the time that the table is fixed.
         omitted = frozenset(() if problem else (i for i, slot in enumerate(slots) if slot is None))
         found = problem or self._payload_problem(types) or tuple(types)
-        plan = _Plan(slots, found, binary, names, omitted)
+        plan = RowPlan(
+            found, len(self._columns), slots, relation, self._keeps_rows, binary, names, omitted
+        )
         if (mark := self._table.layout.sent) and mark.column.encode() in logged:
             at = logged.index(mark.column.encode())
             is_boolean = logged_types[at] == "boolean"
-            plan = plan._replace(mark_slots=[*[None] * at, 0], has_boolean_mark=is_boolean)
+            plan = replace(plan, mark_slots=[*[None] * at, 0], has_boolean_mark=is_boolean)
         self._plans[relation.oid] = plan
         return plan
 

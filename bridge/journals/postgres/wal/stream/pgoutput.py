@@ -4,12 +4,17 @@ It covers what an insert-only publication sends in protocol version 1: whole tra
 order, with values in text format.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import count
 from struct import Struct
 from typing import Any
 
 __all__ = [
+    "BEGIN",
+    "COMMIT",
+    "COPIED_BYTES",
+    "HEAD",
     "MESSAGES",
     "Begin",
     "Commit",
@@ -17,6 +22,10 @@ __all__ = [
     "Keepalive",
     "Message",
     "RelationMessage",
+    "begin_of",
+    "columns_of",
+    "commit_of",
+    "head_of",
     "is_transactional",
     "message_of",
     "parse",
@@ -89,18 +98,25 @@ _PREFIX = _HEADER + 10  # of a logical decoding message, after its flags and LSN
 _COUNT = Struct("!h")
 _length_at = Struct("!xi").unpack_from  # after the kind of a value
 _OID = Struct("!I")
-_COPIED_BYTES = 65_536  # up to this size, a copy of a message is faster to read than a view
 _KIND, _VALUES = _HEADER, _HEADER + 8  # values follow the table's oid, "N" and their count
 _IS_KEEPALIVE, _IS_INSERT, _IS_BEGIN, _IS_COMMIT, _IS_PRINTED = b"kIBCt"
+_Data = bytes | memoryview
+
+COPIED_BYTES = 65_536
+"""Up to this size, a copy of a message is faster to read than a view."""
+
+HEAD = slice(_KIND, _KIND + 5)
+"""The kind of a message, such as `BEGIN` or `COMMIT`, and for an insert also its relation."""
+
+BEGIN, COMMIT = b"B", b"C"
 
 
-def parse(view: memoryview) -> Message | None:
+def parse(data: _Data) -> Message | None:
     """Parse one message of the copy stream; return None for one that is irrelevant to rows.
 
     Raises:
         ValueError: an insert-only publication does not send this kind of message.
     """
-    data = view.tobytes() if len(view) <= _COPIED_BYTES else view
     if data[0] == _IS_KEEPALIVE:
         _, lsn, _, requests_reply = _KEEPALIVE.unpack(data)
         return Keepalive(lsn, bool(requests_reply))
@@ -108,19 +124,18 @@ def parse(view: memoryview) -> Message | None:
     if kind == _IS_INSERT:
         return Insert(_OID.unpack_from(data, _KIND + 1)[0], data)
     if kind == _IS_BEGIN:
-        lsn, time_us = _BEGIN.unpack_from(data, _KIND + 1)
-        return Begin(lsn, time_us // 1000 + _EPOCH_MS)
+        return Begin(*begin_of(data))
     if kind == _IS_COMMIT:
-        return Commit(_LSN.unpack_from(data, _KIND + 10)[0])
-    return _rare(bytes([kind]), view)
+        return Commit(commit_of(data))
+    return _rare(bytes([kind]), data)
 
 
-def _rare(kind: bytes, view: memoryview) -> RelationMessage | Insert | None:
+def _rare(kind: bytes, data: _Data) -> RelationMessage | Insert | None:
     match kind:
         case b"R":
-            return _relation(bytes(view))
+            return _relation(bytes(data))
         case b"M":
-            return Insert(MESSAGES, view)
+            return Insert(MESSAGES, data)
         case b"O" | b"Y":  # origin, type
             return None
         case b"U" | b"D" | b"T":  # the publication was changed, which its catalog entry shows
@@ -139,27 +154,53 @@ def status_update(lsn: int, *, requests_reply: bool = False, flushed: int = 0) -
     return _STATUS_UPDATE.pack(b"r", lsn, flushed, 0, 0, requests_reply)
 
 
-def values_of(row: Insert, slots: Sequence[int | None], width: int) -> tuple[list[Any], int]:
-    """Return `width` values of a row, and their size in bytes.
+def begin_of(data: _Data) -> tuple[int, int]:
+    """Return the fields of a `Begin`."""
+    lsn, time_us = _BEGIN.unpack_from(data, _KIND + 1)
+    return lsn, time_us // 1000 + _EPOCH_MS
 
-    Each is a slice of the message, so a view if that is one, or None for NULL. An insert has every
+
+def commit_of(data: _Data) -> int:
+    """Return the LSN of a `Commit`."""
+    lsn: int = _LSN.unpack_from(data, _KIND + 10)[0]
+    return lsn
+
+
+def head_of(relation: int) -> bytes:
+    """Return the `HEAD` of a relation's inserts."""
+    return b"I" + _OID.pack(relation)
+
+
+def columns_of(
+    messages: Sequence[_Data], slots: Iterable[Sequence[int | None]], width: int
+) -> list[list[Any]]:
+    """Return `width` columns of the values in some inserts.
+
+    Each is a slice of its message, so a view if that is one, or None for NULL. An insert has every
     value in full, also those that the table keeps in TOAST.
 
     Args:
-        slots: for each column of the relation, where its value goes; None leaves it out.
+        slots: for each message and each column of its relation, where the value goes; None leaves
+            it out.
     """
-    data, at, size = row.message, _VALUES, 0
-    values: list[Any] = [None] * width
-    for slot in slots:
-        if data[at] != _IS_PRINTED:
-            at += 1
-            continue
-        [length] = _length_at(data, at)
-        at += 5 + length
-        if slot is not None:
-            values[slot] = data[at - length : at]
-            size += length
-    return values, size
+    values: list[Any] = [None] * (width * len(messages))
+    for first, data, row_slots in zip(count(0, width), messages, slots, strict=False):
+        at = _VALUES
+        for slot in row_slots:
+            if data[at] != _IS_PRINTED:
+                at += 1
+                continue
+            [length] = _length_at(data, at)
+            start = at + 5
+            at = start + length
+            if slot is not None:
+                values[first + slot] = data[start:at]
+    return [values[slot::width] for slot in range(width)]
+
+
+def values_of(message: _Data, slots: Sequence[int | None], width: int) -> list[Any]:
+    """Do as `columns_of` for one insert."""
+    return [value for [value] in columns_of([message], [slots], width)]
 
 
 def is_transactional(row: Insert) -> bool:
@@ -177,10 +218,10 @@ def _relation(data: bytes) -> RelationMessage:
     """Parse a Relation message, which starts with oid, schema, name and replica identity."""
     schema, name, _ = data[_KIND + 5 :].split(b"\0", 2)
     at = _KIND + 5 + len(schema) + len(name) + 3
-    [count] = _COUNT.unpack_from(data, at)
+    [width] = _COUNT.unpack_from(data, at)
     at += 2
     columns = []
-    for _ in range(count):
+    for _ in range(width):
         end = data.index(0, at + 1)
         columns.append((data[at + 1 : end], _OID.unpack_from(data, end + 1)[0]))
         at = end + 9

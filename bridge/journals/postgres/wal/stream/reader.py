@@ -15,8 +15,11 @@ from bridge.core.model.positions import WalPosition
 from bridge.drivers.failures import outage
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.wal.stream.connection import WalStream
-from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.stream.decoding import Decoder
 from bridge.journals.postgres.wal.stream.pgoutput import (
+    BEGIN,
+    COMMIT,
+    HEAD,
     MESSAGES,
     Begin,
     Commit,
@@ -24,8 +27,12 @@ from bridge.journals.postgres.wal.stream.pgoutput import (
     Keepalive,
     Message,
     RelationMessage,
+    begin_of,
+    commit_of,
     is_transactional,
+    parse,
 )
+from bridge.journals.postgres.wal.stream.rows import WalRow, WalRows
 
 __all__ = ["WalReader"]
 
@@ -51,7 +58,7 @@ BURST_S = 0.001
 class WalPage(NamedTuple):
     """Rows, the position after them, and whether that is the requested LSN."""
 
-    rows: list[WalRow]
+    rows: WalRows
     end: WalPosition
     reached: bool
 
@@ -79,13 +86,15 @@ class WalReader:
         self._limits = limits
         self._make_durable = make_durable
         self._keys_only = keys_only
+        self._small_bytes = 0 if keys_only else decoder.small_bytes
         self._stream: WalStream | None = None
         self._end = (0, 0)  # the fields of a `WalPosition`, which is slow to create
         # The transaction that is being received:
         self._commit_lsn = 0
         self._committed_ms = 0
         self._row_in_transaction = 0
-        self._buffer: list[WalRow] = []
+        self._buffer = WalRows()
+        self._room = 0  # the bytes that `_collect` may still add to it
         self._stopped = Event()
 
     def begin(
@@ -135,14 +144,13 @@ class WalReader:
             raise outage("the write-ahead log is not being read", "the relay reconnects")
         self._stream.reply(self._end[0])
         self._collect(self._stream, until)
-        sizes = list(accumulate([row.size for row in self._buffer[: self._limits.max_rows]]))
+        sizes = list(accumulate(self._buffer.sizes[: self._limits.max_rows]))
         # A row that alone exceeds the limit gets a page of its own.
         count = max(1, bisect_right(sizes, self._limits.max_bytes))
         found, self._buffer = self._buffer[:count], self._buffer[count:]
-        if self._buffer:
-            return WalPage(found, WalPosition(*found[-1].sort_key), reached=False)
-        end = WalPosition(*self._end)
-        return WalPage(found, end, reached=end.lsn >= until)
+        end = WalPosition(*found.last_key) if self._buffer else WalPosition(*self._end)
+        reached = not self._buffer and end.lsn >= until
+        return WalPage(self._decoder.unsent(found), end, reached)
 
     def await_row(
         self, limit_s: float, wakeup: int, has_changed: Callable[[], bool], period_s: float
@@ -179,7 +187,7 @@ class WalReader:
 
     def put_back(self, rows: Sequence[WalRow]) -> None:
         """Return the last rows of a page, to be the first of the next."""
-        self._buffer[:0] = rows
+        self._buffer = WalRows.of(rows).followed_by(self._buffer)
 
     def stop(self) -> None:
         """Make another thread's running call fail soon."""
@@ -189,7 +197,7 @@ class WalReader:
         if self._stream is not None:
             self._stream.close()
         self._stream = None
-        self._buffer.clear()
+        self._buffer = WalRows()
         self._commit_lsn = self._row_in_transaction = 0
 
     def _collect(self, stream: WalStream, until: int) -> None:
@@ -197,12 +205,14 @@ class WalReader:
         began = time.monotonic()
         has_forced_flush = False
         buffer, max_rows = self._buffer, self._limits.max_rows
-        room = self._limits.max_bytes - sum(row.size for row in buffer)
-        while room >= 0 and len(buffer) <= max_rows:
-            message = stream.next(0.0) or self._await(stream, until)
-            if type(message) is Insert and (row := self._add(message)):
-                room -= row.size
-                del message, row  # frees a large one before the next arrives
+        self._room = self._limits.max_bytes - sum(buffer.sizes)
+        while self._room >= 0 and len(buffer) <= max_rows:
+            message = self._add_arrived(stream) if buffer else stream.next(0.0)
+            if message is None and (self._room < 0 or len(buffer) > max_rows):
+                return
+            message = message or self._await(stream, until)
+            if type(message) is Insert and self._add(message):
+                del message  # frees a large one before the next arrives
                 continue
             if message is not None:
                 self._take(stream, message)
@@ -220,6 +230,33 @@ class WalReader:
                 self._make_durable()
                 has_forced_flush = True
             stream.request_reply(self._end[0])
+
+    def _add_arrived(self, stream: WalStream) -> Message | None:
+        """Take small rows of known relations, and their commits; return the first other message.
+
+        Every row of a backlog passes here, so no object is built for a message.
+        """
+        add, plans, small_bytes = self._buffer.add, self._decoder.known_plans, self._small_bytes
+        rows_left = self._limits.max_rows - len(self._buffer)
+        message = None
+        for data in stream.arrived():
+            head = data[HEAD] if type(data) is bytes and len(data) <= small_bytes else b""
+            if (plan := plans.get(head)) is not None:
+                self._row_in_transaction += 1
+                add(self._commit_lsn, self._row_in_transaction, self._committed_ms, plan, data)
+                self._room -= len(data)
+                rows_left -= 1
+                if rows_left < 0 or self._room < 0:
+                    break
+            elif head.startswith(BEGIN):
+                self._commit_lsn, self._committed_ms = begin_of(data)
+                self._row_in_transaction = 0
+            elif head.startswith(COMMIT):
+                self._reach((commit_of(data), 0))
+            elif (message := parse(data)) is not None:
+                break
+        self._reach(self._buffer.last_key)
+        return message
 
     def _await(self, stream: WalStream, until: int) -> Message | None:
         """Wait briefly for a message, unless `until` is reached."""
@@ -255,19 +292,22 @@ class WalReader:
         elif type(message) is RelationMessage:
             self._decoder.describe(message)
 
-    def _add(self, row: Insert) -> WalRow | None:
+    def _add(self, row: Insert) -> bool:
         """Count the next row of the transaction, and buffer it if it is the journal's."""
         # A logical message outside a transaction arrives as an Insert too, but has no place in one.
         counts = row.relation != MESSAGES or is_transactional(row)
         self._row_in_transaction += counts
-        sort_key = self._commit_lsn, self._row_in_transaction
-        logged = self._decoder.decode(sort_key, row, keys_only=self._keys_only)
-        if logged is not None:
+        sort_key, size = (self._commit_lsn, self._row_in_transaction), len(self._buffer)
+        if row.relation != MESSAGES and len(row.message) <= self._small_bytes:
+            if plan := self._decoder.plan_of(row, self._commit_lsn):
+                self._buffer.add(*sort_key, self._committed_ms, plan, row.message)
+        elif logged := self._decoder.decode(sort_key, row, keys_only=self._keys_only):
             logged.committed_ms = self._committed_ms
-            self._buffer.append(logged)
+            self._buffer.add_decoded(logged)
         if counts:
             self._reach(sort_key)
-        return logged
+        self._room -= sum(self._buffer.sizes[size:])
+        return len(self._buffer) > size
 
     def _reach(self, end: tuple[int, int]) -> None:
         if end > self._end:  # noqa: PLR1730 - `max` takes three times as long

@@ -6,13 +6,14 @@ tenant must not use up the limit of parked entities.
 
 import json
 from collections.abc import Sequence
-from itertools import takewhile
+from itertools import compress, takewhile
 from operator import attrgetter
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.postgres.wal.stream.conversion import UnfitRowsError, WalRowConverter
-from bridge.journals.postgres.wal.stream.decoding import Decoder, WalRow, table_name
+from bridge.journals.postgres.wal.stream.decoding import Decoder, table_name
+from bridge.journals.postgres.wal.stream.rows import WalRow, WalRows
 
 __all__ = ["rows_of_members"]
 
@@ -21,7 +22,12 @@ def rows_of_members(
     converter: WalRowConverter, decoder: Decoder, found: Sequence[WalRow]
 ) -> tuple[Sequence[JournalRow], int]:
     """Return what `WalRowConverter.rows` does, with an unreadable event for each unfit row."""
-    complete = [row for row in found if not isinstance(row.types, str)]
+    rows = WalRows.of(found)
+    is_complete = [not isinstance(plan.types, str) for plan in rows.plans]
+    if all(is_complete):
+        return _converted(converter, decoder, rows)
+    found = list(rows)
+    complete = list(compress(found, is_complete))
     events, taken = _converted(converter, decoder, complete) if complete else ([], 0)
     count = len(found) if taken == len(complete) else found.index(complete[taken])
     unfit = [_unfit(decoder, row, row.types) for row in found[:count] if isinstance(row.types, str)]
@@ -35,7 +41,8 @@ def _converted(
         return converter.rows(rows)
     except UnfitRowsError as e:
         problem = e.problem
-    first = list(takewhile(lambda row: row.relation == rows[0].relation, rows))
+    relation = rows[0].relation
+    first = list(takewhile(lambda row: row.relation == relation, rows))
     if len(first) < len(rows):  # the cause may be in another table
         return _converted(converter, decoder, first)
     return [_unfit(decoder, row, problem) for row in rows], len(rows)
