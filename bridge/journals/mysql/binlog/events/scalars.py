@@ -4,10 +4,20 @@ import struct
 import time
 from decimal import Decimal
 
-__all__ = ["datetime_text", "decimal_size", "decimal_text", "double_text", "scalar_text"]
+__all__ = [
+    "PLAIN_DOUBLES",
+    "datetime_text",
+    "decimal_size",
+    "decimal_text",
+    "double_text",
+    "scalar_text",
+]
 
 _DIGIT_BYTES = (0, 1, 1, 2, 2, 3, 3, 4, 4)
 _PLAIN_DIGITS = 15  # a double with more zeros before or after the point gets an exponent
+
+PLAIN_DOUBLES = 10.0**_PLAIN_DIGITS
+"""Below this, a double that Python prints without an exponent has the same digits on the server."""
 
 
 def scalar_text(type_name: str, digits: tuple[int, int], data: bytes) -> str:
@@ -58,7 +68,10 @@ def decimal_text(data: bytes, whole: int, scale: int) -> str:
 
 def double_text(value: float) -> str:
     """Return the shortest digits that identify a double."""
-    number = Decimal(repr(value)).normalize()
+    text = repr(value)
+    if "e" not in text and -PLAIN_DOUBLES < value < PLAIN_DOUBLES:
+        return text.removesuffix(".0")
+    number = Decimal(text).normalize()
     point, count = number.adjusted() + 1, len(number.as_tuple().digits)
     if point > -_PLAIN_DIGITS and (point <= _PLAIN_DIGITS or count > point):
         return f"{number:f}"
