@@ -10,6 +10,9 @@ from bridge.core.model.id_ranges import NO_IDS, IdRanges
 
 __all__ = ["NO_GTIDS", "Gtid", "GtidState", "SourceGtid", "gtid_tag"]
 
+_PLACEHOLDER = 10**30
+"""It has more digits than any part of a GTID."""
+
 
 class Gtid(NamedTuple):
     """A MariaDB GTID. Within a domain, numbers increase in binary log order."""
@@ -70,20 +73,40 @@ class GtidState:
         """The number of transactions, assuming that every domain starts at 1."""
         return sum(gtid.number for gtid in self.last) + sum(ids.size for _, ids in self.executed)
 
-    def having(self, gtid: Gtid | SourceGtid) -> GtidState:
-        """Return the set with `gtid` added."""
+    def having(self, gtid: Gtid | SourceGtid, count: int = 1) -> GtidState:
+        """Return the set with `gtid` added, or with `count` consecutive GTIDs from that one on."""
+        last = gtid.number + count - 1
         if isinstance(gtid, SourceGtid):
             executed = dict(self.executed)
-            executed[gtid.source] = executed.get(gtid.source, NO_IDS) | IdRanges.of([gtid.number])
+            added = IdRanges.between(gtid.number, last)
+            executed[gtid.source] = executed.get(gtid.source, NO_IDS) | added
             return GtidState(executed=_by_source(executed))
-        if len(self.last) == 1 and self.last[0].domain == gtid.domain:  # runs for every transaction
-            return GtidState((gtid,))
         others = [known for known in self.last if known.domain != gtid.domain]
-        return GtidState(tuple(sorted([*others, gtid])))
+        return GtidState(tuple(sorted([*others, Gtid(gtid.domain, gtid.server, last)])))
+
+    def texts_before(self, gtid: Gtid | SourceGtid, count: int) -> list[str]:
+        """Return the set as a string before each of `count` consecutive GTIDs is added."""
+        texts = [str(self)]
+        if count > 1:
+            texts.append(str(self.having(gtid)))
+        if isinstance(gtid, SourceGtid) and self._numbers_of(gtid.source).above(gtid.number):
+            return texts + [str(self.having(gtid, added)) for added in range(2, count)]
+        # From here on only one number changes, so a string with a placeholder serves for all.
+        endless = self.having(gtid, _PLACEHOLDER - gtid.number + 1)
+        start, _, end = str(endless).partition(str(_PLACEHOLDER))
+        numbers = range(gtid.number + 1, gtid.number + count - 1)
+        return texts + [f"{start}{number}{end}" for number in numbers]
+
+    def last_in_sequence(self, gtid: Gtid | SourceGtid) -> int:
+        """Return the number up to which the set has `gtid` and all after it; else a lower one."""
+        if isinstance(gtid, SourceGtid):
+            ranges = self._numbers_of(gtid.source).ranges
+            return next((last for first, last in ranges if first <= gtid.number <= last), -1)
+        return next((known.number for known in self.last if known.domain == gtid.domain), -1)
 
     def covers(self, other: GtidState) -> bool:
         """Return whether `other` is a subset of this set."""
-        if len(self.last) == 1 == len(other.last) and not other.executed:  # as in `having`
+        if len(self.last) == 1 == len(other.last) and not other.executed:  # the usual case
             mine, theirs = self.last[0], other.last[0]
             if mine.domain == theirs.domain:
                 return theirs.number <= mine.number
@@ -104,6 +127,9 @@ class GtidState:
             kept = ids.up_to(ids.ranges[-1][1] - transactions)
             executed[source] = executed.get(source, NO_IDS) | kept
         return GtidState(tuple(sorted(last.values())), _by_source(executed))
+
+    def _numbers_of(self, source: str) -> IdRanges:
+        return dict(self.executed).get(source, NO_IDS)
 
 
 def _by_source(executed: Mapping[str, IdRanges]) -> tuple[tuple[str, IdRanges], ...]:

@@ -1,5 +1,7 @@
 """GTID sets of MariaDB and MySQL."""
 
+import random
+
 import pytest
 
 from bridge.core.model.gtids import NO_GTIDS, Gtid, GtidState, SourceGtid
@@ -65,3 +67,32 @@ def test_a_mysql_set_is_formatted_as_by_the_server() -> None:
 )
 def test_rewinding_stops_at_the_floor_of_each_source(state: str, floor: str, earlier: str) -> None:
     assert _state(state).earlier(10, _state(floor)) == _state(earlier)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_consecutive_gtids_are_added_at_once_as_they_are_one_by_one(seed: int) -> None:
+    draw = random.Random(seed)
+    for _ in range(100):
+        is_mysql, state = draw.random() < 0.5, NO_GTIDS
+        numbers = [draw.randint(1, 15) for _ in range(draw.randint(1, 8))]
+        *known, first = (
+            SourceGtid(draw.choice("abc"), n) if is_mysql else Gtid(draw.randrange(3), n % 2, n)
+            for n in numbers
+        )
+        for gtid in known:
+            state = state.having(gtid)
+        count, states = draw.randint(1, 12), [state]
+        for number in range(first.number, first.number + count):
+            states.append(states[-1].having(first._replace(number=number)))
+        assert state.having(first, count) == states[-1]
+        assert state.texts_before(first, count) == list(map(str, states[:-1]))
+
+
+def test_a_sequence_of_gtids_ends_at_the_first_that_a_set_lacks() -> None:
+    mysql, mariadb = _state("a:1-5:7-9"), _state("0-1-17,2-1-4")
+    assert [mysql.last_in_sequence(SourceGtid("a", n)) for n in (1, 5, 7)] == [5, 5, 9]
+    assert mariadb.last_in_sequence(Gtid(2, 1, 3)) == 4
+    for absent in (SourceGtid("a", 6), SourceGtid("b", 1)):
+        assert mysql.last_in_sequence(absent) < absent.number
+    for later in (Gtid(1, 1, 1), Gtid(2, 1, 5)):
+        assert mariadb.last_in_sequence(later) < later.number

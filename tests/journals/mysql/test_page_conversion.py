@@ -21,7 +21,7 @@ FROM {numbers(12)}"""
 
 @pytest.mark.parametrize(
     ("table", "module"),
-    [(BRIDGE, "db.row_fetcher"), (BRIDGE_LOG, "binlog.stream.transactions")],
+    [(BRIDGE, "db.row_fetcher"), (BRIDGE_LOG, "binlog.stream.copied_rows")],
     ids=["gaps", "binlog"],
 )
 def test_conversion_by_column_gives_the_page_of_conversion_by_row(

@@ -2,22 +2,20 @@
 
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from typing import Final
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition
-from bridge.journals.mysql.binlog.events.rows import RowValues, UpdatedValues
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
 from bridge.journals.mysql.binlog.setup.checks import column_problem
-from bridge.journals.mysql.binlog.stream.conversion import CommittedRow
+from bridge.journals.mysql.binlog.stream.committed_rows import CommittedRows
 from bridge.journals.mysql.binlog.stream.reader import server_log
 from bridge.journals.mysql.binlog.stream.transactions import Transactions
 from bridge.journals.mysql.db.catalog import columns
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.ports.inserts import InsertedRow
-from bridge.journals.shared.rows.mapper import RowMapper
 from bridge.layouts import FixedTags, Layout
 from bridge.layouts.references import written
 
@@ -36,7 +34,7 @@ class BinlogInserts:
             session = opened.enter_context(MysqlSession(url, f"watching {table}"))
             layout, limits = _of_all_columns(session, table), PageLimits(_ROWS, _BYTES)
             log = server_log(session, url, table, layout, limits)
-            transactions = Transactions(log, RowMapper(layout), limits, SkippedEntries())
+            transactions = Transactions(log, limits, SkippedEntries())
             self._transactions = opened.enter_context(closing(transactions))
             self._steps = transactions.steps(BinlogPosition(log.end()))
             # Nothing needs to end a wait early, so this never becomes readable.
@@ -50,19 +48,20 @@ class BinlogInserts:
         while len(rows) < _ROWS and (
             self._is_in_transaction or self._transactions.begins(until_s, self._wakeup.fileno())
         ):
-            row, *_ = next(self._steps)
-            self._is_in_transaction = row is not None
-            if isinstance(row, CommittedRow) and not isinstance(row.logged, UpdatedValues):
-                rows.append(_by_name(row.logged))
+            found, end = next(self._steps)
+            self._is_in_transaction = end.rows > 0
+            if found and not found.form.is_update:
+                rows += _by_name(found)
         return rows
 
     def close(self) -> None:
         self._opened.close()
 
 
-def _by_name(logged: RowValues) -> InsertedRow:
-    pairs = zip(logged.columns, logged.values, strict=False)
-    return {column.name: value for column, value in pairs if isinstance(value, int | bytes)}
+def _by_name(rows: CommittedRows) -> Iterator[InsertedRow]:
+    for values in zip(*rows.values, strict=True):
+        pairs = zip(rows.form.columns, values, strict=True)
+        yield {column.name: value for column, value in pairs if isinstance(value, int | bytes)}
 
 
 def _of_all_columns(session: MysqlSession, table: str) -> Layout:

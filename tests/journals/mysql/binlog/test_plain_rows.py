@@ -124,7 +124,7 @@ def _check(url, layout, columns, compared, monkeypatch):
         _insert(subject, columns, odd, 1 + len(plain))
         rows += together.poll()
         compared.clear()
-        monkeypatch.setattr(decoding, "plain_fields", lambda *_, **__: None)
+        monkeypatch.setattr(decoding, "WHOLE_BYTES", 0)  # the other reads value by value
         assert singly.poll() == rows
         assert compared == [True] * len(plain) + [False] * len(odd)
 

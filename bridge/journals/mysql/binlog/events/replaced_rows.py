@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from io import BytesIO
 
+from bridge.journals.mysql.binlog.events import kinds
 from bridge.journals.mysql.binlog.events.compression import InflatedBody
 from bridge.journals.mysql.binlog.events.table_map import logged_columns
 from bridge.journals.mysql.binlog.events.values import Value, ValueReader, skipper, value_reader
@@ -19,15 +20,9 @@ from bridge.journals.mysql.binlog.events.wire import (
     skip_to_bitmaps,
 )
 
-__all__ = ["UPDATE_ROWS", "ReplacedRows"]
+__all__ = ["ReplacedRows"]
 
-UPDATE_ROWS = (24, 31, 167, 170)
-"""The types of events. MySQL's partial update of JSON is not among them: no REPLACE causes it."""
-
-_WITH_EXTRA_DATA = (31, 170)
-_COMPRESSED = (167, 170)
 _MAX_ID_BYTES = 65_536
-_WRITE_ROWS_V1 = 23
 _TWO_BYTES = b"\xfc"
 """Starts a packed integer of two bytes."""
 
@@ -57,12 +52,12 @@ class ReplacedRows:
         """
         try:
             body, end = event.body, event.end
-            bitmap_bytes = skip_to_bitmaps(event, has_extra_data=event.kind in _WITH_EXTRA_DATA)
+            bitmap_bytes = skip_to_bitmaps(event)
             bitmaps = body.read(bitmap_bytes), body.read(bitmap_bytes)
             before, after = self._images_of(description, *bitmaps)
             if not all(any(is_id for is_id, _ in image) for image in (before, after)):
                 return None
-            if event.kind in _COMPRESSED:
+            if event.kind in kinds.COMPRESSED_ROWS:
                 body = inflated = InflatedBody(body.read, end - body.tell())
                 end = inflated.end
             rows = _rows_with_new_id(body, end, before, after)
@@ -72,7 +67,7 @@ class ReplacedRows:
             return None
         columns = (bitmap_bytes * 8).to_bytes(2, "little")
         data = bytes(event.post_header - 6) + _TWO_BYTES + columns + bitmaps[1] + rows
-        return replace(event, kind=_WRITE_ROWS_V1, body=BytesIO(data), end=len(data))
+        return replace(event, kind=kinds.WRITE_ROWS_V1, body=BytesIO(data), end=len(data))
 
     def _images_of(self, description: bytes, before: bytes, after: bytes) -> tuple[_Image, _Image]:
         """Return the columns of a row's two images, from their bitmaps."""

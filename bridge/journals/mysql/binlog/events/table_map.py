@@ -8,7 +8,7 @@ from io import BytesIO
 from bridge.journals.mysql.binlog.events.scalars import decimal_size
 from bridge.journals.mysql.binlog.events.wire import packed_integer
 
-__all__ = ["ColumnKind", "LoggedColumn", "logged_columns"]
+__all__ = ["ColumnKind", "LoggedColumn", "logged_columns", "logged_name"]
 
 
 class ColumnKind(Enum):
@@ -66,6 +66,11 @@ _HAVE_SIGN = frozenset({"INTEGER", "FLOAT", "DOUBLE", "DECIMAL", "YEAR"})
 # Fields of the optional metadata.
 _SIGNEDNESS, _NAMES, _ENUM_LABELS = 1, 4, 6
 _STRING_CHARSETS, _ENUM_CHARSETS = (2, 3), (10, 11)
+
+
+def logged_name(table: tuple[str, str]) -> bytes:
+    """Return a database's and a table's name as a table map has them."""
+    return b"".join(bytes([len(name)]) + name + b"\0" for name in map(str.encode, table))
 
 
 def logged_columns(

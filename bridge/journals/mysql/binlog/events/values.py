@@ -4,7 +4,8 @@ import uuid
 import zlib
 from codecs import charmap_decode
 from collections.abc import Callable
-from io import SEEK_CUR
+from functools import partial
+from io import SEEK_CUR, BytesIO
 from typing import NamedTuple
 
 from bridge.journals.mysql.binlog.events.binary_json import json_text
@@ -12,7 +13,16 @@ from bridge.journals.mysql.binlog.events.scalars import scalar_text
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.wire import Body
 
-__all__ = ["CHARSETS", "Value", "ValueReader", "Withheld", "skipper", "value_reader"]
+__all__ = [
+    "CHARSETS",
+    "Converter",
+    "Value",
+    "ValueReader",
+    "Withheld",
+    "converter",
+    "skipper",
+    "value_reader",
+]
 
 CHARSETS = frozenset({"utf8mb4", "utf8mb3", "utf8", "ascii", "latin1", "binary"})
 
@@ -30,6 +40,7 @@ class Withheld(NamedTuple):
 
 Value = int | bytes | Withheld | None
 ValueReader = Callable[[Body], Value]
+Converter = Callable[[bytes], Value]
 
 
 def skipper(column: LoggedColumn) -> ValueReader:
@@ -48,34 +59,54 @@ def value_reader(column: LoggedColumn, limit: int, *, is_id: bool) -> ValueReade
     Raises:
         ValueError: values of this column cannot be decoded.
     """
+    convert, size = converter(column, limit, is_id=is_id), column.size
+    if not column.has_length:
+        return lambda body: _converted(body.read(size), convert)
+    read = _within
+    if column.kind is ColumnKind.COMPRESSED:  # its header shows whether to skip it
+        read, convert = _uncompressed, _string_converter(column, is_id=is_id)
+
+    def read_with_length(body: Body) -> Value:
+        length = int.from_bytes(body.read(size), "little")
+        return _converted(read(body, length, limit), convert)
+
+    return read_with_length
+
+
+def converter(column: LoggedColumn, limit: int, *, is_id: bool) -> Converter | None:
+    """Return the function from a value's logged bytes to the value; None if they are the same.
+
+    Args:
+        limit: a compressed value that has more bytes is withheld.
+
+    Raises:
+        ValueError: values of this column cannot be decoded.
+    """
     if column.kind is ColumnKind.OTHER:
         raise ValueError(f"column {column.name} is {column.type_name}, which is not read")
     if column.charset not in CHARSETS:
         raise ValueError(f"column {column.name} has the character set {column.charset}")
-    size, signed = column.size, not column.unsigned
-    if column.kind is ColumnKind.INTEGER:
-        return lambda body: int.from_bytes(body.read(size), "little", signed=signed)
-    if column.kind is ColumnKind.BIT:
-        return lambda body: int.from_bytes(body.read(size), "big")
-    if column.kind is ColumnKind.SCALAR:
-        return lambda body: scalar_text(column.type_name, column.digits, body.read(size)).encode()
-    convert = _converter(column, is_id=is_id)
-
-    def read(body: Body) -> Value:
-        number = int.from_bytes(body.read(size), "little")
-        data: bytes | Withheld
-        if column.kind is ColumnKind.ENUM:
-            data = column.labels[number]
-        elif column.kind is ColumnKind.COMPRESSED:
-            data = _uncompressed(body, number, limit)
-        else:
-            data = _within(body, number, limit)
-        return data if convert is None or isinstance(data, Withheld) else convert(data)
-
-    return read
+    convert = _string_converter(column, is_id=is_id)
+    match column.kind:
+        case ColumnKind.INTEGER:
+            return partial(int.from_bytes, byteorder="little", signed=not column.unsigned)
+        case ColumnKind.BIT:
+            return partial(int.from_bytes, byteorder="big")
+        case ColumnKind.SCALAR:
+            return lambda data: scalar_text(column.type_name, column.digits, data).encode()
+        case ColumnKind.ENUM:
+            labels = [_converted(label, convert) for label in column.labels]
+            return lambda data: labels[int.from_bytes(data, "little")]
+        case ColumnKind.COMPRESSED:
+            return lambda data: _converted(_uncompressed(BytesIO(data), len(data), limit), convert)
+    return convert
 
 
-def _converter(column: LoggedColumn, *, is_id: bool) -> Callable[[bytes], bytes] | None:
+def _converted(data: bytes | Withheld, convert: Converter | None) -> Value:
+    return data if convert is None or isinstance(data, Withheld) else convert(data)
+
+
+def _string_converter(column: LoggedColumn, *, is_id: bool) -> Converter | None:
     if column.kind is ColumnKind.JSON:
         return json_text
     if column.charset == "latin1":

@@ -11,19 +11,30 @@ from typing import BinaryIO, Protocol
 
 from pymysql.err import OperationalError, raise_mysql_exception
 
+from bridge.journals.mysql.binlog.events import kinds
 from bridge.journals.mysql.binlog.events.compression import unzstd
 from bridge.journals.mysql.binlog.events.forward_body import ForwardBody
+from bridge.journals.mysql.binlog.events.received_bytes import ReceivedBytes
 
-__all__ = ["BinlogEvent", "BinlogEventReader", "Body", "packed_integer", "skip_to_bitmaps"]
+__all__ = [
+    "QUERY_HEADER",
+    "BinlogEvent",
+    "BinlogEventReader",
+    "Body",
+    "packed_integer",
+    "skip_to_bitmaps",
+]
 
 WHOLE_BYTES = 1_048_576
 """An event up to this size is read at once."""
+
+QUERY_HEADER = struct.Struct("<8xB2xH")
+"""The lengths of the database's name and of the status variables, which precede a statement."""
 
 _FULL_FRAME = 0xFFFFFF  # another frame of the same packet follows
 _HEADER = struct.Struct("<xIBII4xH")  # with the packet's status byte
 _END, _ERROR = 0xFE, 0xFF
 _INNER_HEADER = struct.Struct("<IBII4xH")
-_FORMAT_DESCRIPTION, _COMPRESSED_TRANSACTION = 15, 40
 _ALGORITHM, _FULL_SIZE = 2, 3  # fields of a compressed transaction
 _ZSTD = 0
 _POST_HEADER_LENGTHS = 57  # offset in a format description
@@ -72,10 +83,10 @@ def packed_integer(body: Body) -> int:
     return first if size is None else int.from_bytes(body.read(size), "little")
 
 
-def skip_to_bitmaps(event: BinlogEvent, *, has_extra_data: bool) -> int:
+def skip_to_bitmaps(event: BinlogEvent) -> int:
     """Skip a row event's header after its table id; return the size of a bitmap of its columns."""
     body = event.body
-    if has_extra_data:
+    if event.kind in kinds.WITH_EXTRA_DATA:
         body.seek(event.post_header - 8, SEEK_CUR)
         body.seek(int.from_bytes(body.read(2), "little") - 2, SEEK_CUR)
     else:
@@ -87,15 +98,23 @@ class BinlogEventReader:
     """Reads a dump of the log, starting at a format description; raises PyMySQL's errors.
 
     Args:
-        receive: returns exactly so many bytes from the connection.
+        receive: see `ReceivedBytes`.
+
+    Attributes:
+        checksum_bytes: at the end of each event.
     """
 
-    def __init__(self, receive: Callable[[int], bytes]) -> None:
-        self._receive = receive
+    def __init__(self, receive: Callable[[], bytes]) -> None:
+        self.input = ReceivedBytes(receive)
+        self.checksum_bytes = 0
         self._large: _LargePacket | None = None
-        self._checksum_bytes = 0
         self._post_headers = b""
         self._unpacked: Generator[BinlogEvent] | None = None
+
+    @property
+    def is_between_packets(self) -> bool:
+        """Whether the next event is known to be the next packet of `input`."""
+        return self._large is None and self._unpacked is None
 
     def next(self) -> BinlogEvent:
         """Wait for the next event. A compressed transaction is replaced by its events."""
@@ -104,7 +123,7 @@ class BinlogEventReader:
                 return event
             self._unpacked = None
         event = self._received()
-        if event.kind == _COMPRESSED_TRANSACTION and (events := _decompressed(event)):
+        if event.kind == kinds.COMPRESSED_TRANSACTION and (events := _decompressed(event)):
             self._unpacked = self._events_in(events)
             return self.next()
         return event
@@ -134,23 +153,23 @@ class BinlogEventReader:
         if self._large is not None:
             self._large.finish()
             self._large = None
-        size = _frame_size(self._receive)
+        size = _frame_size(self.input.take)
         body: Body
         if size > WHOLE_BYTES:
-            body = self._large = _LargePacket(self._receive, size)
+            body = self._large = _LargePacket(self.input.take, size)
         else:
-            packet = self._receive(size)
+            packet = self.input.take(size)
             if packet[0] == _ERROR:
                 raise_mysql_exception(packet)
             if packet[0] == _END:
                 raise OperationalError(_SERVER_LOST, "the server has ended the session")
             body = BytesIO(packet)
         time_s, kind, server_id, length, flags = _HEADER.unpack(body.read(_HEADER.size))
-        if kind == _FORMAT_DESCRIPTION:
+        if kind == kinds.FORMAT_DESCRIPTION:
             described = body.read(size - _HEADER.size)
             self._post_headers = b"\0" + described[_POST_HEADER_LENGTHS:-5]
-            self._checksum_bytes = _CHECKSUM_BYTES if described[-5] == 1 else 0
-        end = 1 + length - self._checksum_bytes
+            self.checksum_bytes = _CHECKSUM_BYTES if described[-5] == 1 else 0
+        end = 1 + length - self.checksum_bytes
         return BinlogEvent(kind, server_id, flags, body, end, self._fixed(kind), time_s)
 
 

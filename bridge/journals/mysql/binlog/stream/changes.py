@@ -1,22 +1,22 @@
 """Interpret binlog events as changes of one table, on MariaDB and on MySQL."""
 
 import struct
-import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from bridge.core.model.gtids import Gtid, SourceGtid
+from bridge.journals.mysql.binlog.events import kinds
 from bridge.journals.mysql.binlog.events.compression import InflatedBody
-from bridge.journals.mysql.binlog.events.replaced_rows import UPDATE_ROWS, ReplacedRows
+from bridge.journals.mysql.binlog.events.gtid_event import gtid_fields, gtid_of, is_standalone
+from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
-    LoggedRow,
+    LoggedRows,
     RowDecoder,
-    RowValues,
     UnreadableError,
-    UpdatedValues,
 )
-from bridge.journals.mysql.binlog.events.wire import WHOLE_BYTES, BinlogEvent
+from bridge.journals.mysql.binlog.events.table_map import logged_name
+from bridge.journals.mysql.binlog.events.wire import QUERY_HEADER, WHOLE_BYTES, BinlogEvent
 from bridge.journals.mysql.binlog.stream.normal_form import CUT_OFF, normal_form
 from bridge.journals.mysql.binlog.stream.side_effects import SideEffect
 from bridge.journals.mysql.binlog.stream.statements import (
@@ -38,26 +38,9 @@ __all__ = [
     "SavepointEntry",
 ]
 
-_STANDALONE = 1
 _IGNORABLE = 0x80
-_COMMIT_TIME = 2**55 - 1  # the next bit is a flag
+_HARMLESS = kinds.WITHOUT_EFFECT | kinds.ABOUT_FILES
 
-# Types of events.
-_QUERY, _ROTATE, _XID, _LOAD_DATA, _TABLE_MAP, _INCIDENT = 2, 4, 16, 18, 19, 26
-_GTID, _XA_PREPARE, _COMPRESSED_TRANSACTION, _MARIADB_GTID = 33, 38, 40, 162
-_COMPRESSED_QUERY = 165
-_QUERIES = (_QUERY, _LOAD_DATA, _COMPRESSED_QUERY)
-_WRITE_ROWS = (23, 30, 166, 169)
-_BEGINS, _ENDS = (_MARIADB_GTID, _GTID), (_XID, _XA_PREPARE)
-_DELETE_ROWS, _PARTIAL_JSON_UPDATE = (25, 32, 168, 171), 39
-_HEARTBEATS = (27, 41)
-_STATEMENT_CONTEXT = (5, 13, 14, 17, 29, 160)
-_ABOUT_FILES = (3, 15, 35, 161, 163, 164)
-_HARMLESS = frozenset(
-    {*_DELETE_ROWS, _PARTIAL_JSON_UPDATE, *_HEARTBEATS, *_STATEMENT_CONTEXT, *_ABOUT_FILES}
-)
-
-_QUERY_HEADER = struct.Struct("<8xB2xH")
 _SQL_MODE = struct.Struct("<B4xBQ")
 """The first two status variables of a statement, each after its code: flags, and `sql_mode`."""
 
@@ -76,7 +59,7 @@ class InsertEntry:
         effect: of a statement in text form; it decides whether `unreadable` applies.
     """
 
-    rows: list[LoggedRow]
+    rows: LoggedRows | None = None
     unreadable: UnreadableError | None = None
     effect: SideEffect | None = None
 
@@ -140,7 +123,7 @@ class Interpreter:
         self._table = table
         self._standalone = True  # no commit event follows
         self._xa_id = ""
-        self._names = b"".join(bytes([len(n)]) + n + b"\0" for n in map(str.encode, table))
+        self._names = logged_name(table)
         self._descriptions: dict[bytes, bytes] = {}  # by table id, within one binlog file
 
     def entry(self, event: BinlogEvent, *, with_rows: bool = True) -> Entry | None:
@@ -150,21 +133,21 @@ class Interpreter:
             with_rows: if False, an insert has no rows, and only its columns are checked.
         """
         kind = event.kind
-        if kind in _WRITE_ROWS:
+        if kind in kinds.WRITE_ROWS:
             return self._inserts(event, with_rows=with_rows)
-        if kind in UPDATE_ROWS:
+        if kind in kinds.UPDATE_ROWS:
             return self._updates(event, with_rows=with_rows)
-        if kind in _BEGINS:
+        if kind in kinds.GTIDS:
             return self._begins(event)
-        if kind in _QUERIES:
+        if kind in kinds.QUERIES:
             return self._statement(*_query(event))
-        if kind in _ENDS:
+        if kind in (kinds.XID, kinds.XA_PREPARE):
             self._standalone = True
-            committed = kind == _XID or event.body.read(1) != b"\0"  # in one phase
+            committed = kind == kinds.XID or event.body.read(1) != b"\0"  # in one phase
             return EndEntry(committed, prepares=None if committed else self._xa_id)
-        if kind == _TABLE_MAP:
+        if kind == kinds.TABLE_MAP:
             self._map(event)
-        elif kind == _ROTATE:  # a server that was restarted gives tables other ids
+        elif kind == kinds.ROTATE:  # a server that was restarted gives tables other ids
             self._descriptions.clear()
         elif kind not in _HARMLESS:
             return self._unknown(event)
@@ -186,11 +169,11 @@ class Interpreter:
 
     def _decoded(self, event: BinlogEvent, description: bytes, *, with_rows: bool) -> InsertEntry:
         if self._decoder is None:
-            return InsertEntry([])
+            return InsertEntry()
         try:
             return InsertEntry(self._decoder.rows(event, description, decode=with_rows))
         except UnreadableError as e:
-            return InsertEntry([], e)
+            return InsertEntry(None, e)
 
     def _updates(self, event: BinlogEvent, *, with_rows: bool) -> InsertEntry | None:
         """Return an entry for each update of the table, so that all streams count the same."""
@@ -199,20 +182,17 @@ class Interpreter:
             return None
         insert = self._replaced.as_insert(event, description) if self._replaced else None
         if insert is None:
-            return InsertEntry([])
+            return InsertEntry()
         entry = self._decoded(insert, description, with_rows=with_rows)
-        rows = (UpdatedValues(*row) if isinstance(row, RowValues) else row for row in entry.rows)
-        return InsertEntry(list(rows), entry.unreadable)
+        if rows := entry.rows:
+            entry.rows = rows._replace(form=rows.form._replace(is_update=True))
+        return entry
 
     def _begins(self, event: BinlogEvent) -> BeginEntry:
-        if event.kind == _MARIADB_GTID:
-            number, domain, flags = struct.unpack("<QIB", event.body.read(13))
-            self._standalone = bool(flags & _STANDALONE)
-            return BeginEntry(Gtid(domain, event.server_id, number), event.time_s * 1000)
-        self._standalone = True  # on MySQL, a following BEGIN resets this
-        source, number, time = struct.unpack("<x16sQ17x7s", event.body.read(49))
-        committed_us = int.from_bytes(time, "little") & _COMMIT_TIME
-        return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number), committed_us // 1000)
+        body = event.body.read(event.end - event.body.tell())
+        origin, number, committed_ms = gtid_fields(event.kind, event.server_id, event.time_s, body)
+        self._standalone = is_standalone(event.kind, body)
+        return BeginEntry(gtid_of(origin, number), committed_ms)
 
     def _statement(self, logged: str, schema: str, sql_mode: int) -> Entry | None:
         if logged == "BEGIN" or logged.startswith("XA "):
@@ -236,8 +216,8 @@ class Interpreter:
         effect = self._side_effect(text, schema) if self._side_effect else None
         # Each statement is an entry, so that their indexes do not depend on the catalog.
         if effect is None:
-            return InsertEntry([])
-        return InsertEntry([], self._as_text(text.split(maxsplit=1)[0], effect.how), effect)
+            return InsertEntry()
+        return InsertEntry(None, self._as_text(text.split(maxsplit=1)[0], effect.how), effect)
 
     def _control(self, text: str) -> EndEntry | None:
         """Interpret BEGIN or an XA statement; the server prints an XA id the same way in each."""
@@ -249,9 +229,9 @@ class Interpreter:
         return None
 
     def _unknown(self, event: BinlogEvent) -> Entry | None:
-        if event.kind == _INCIDENT:
+        if event.kind == kinds.INCIDENT:
             why = "the server says that changes are missing in it"
-        elif event.kind == _COMPRESSED_TRANSACTION:
+        elif event.kind == kinds.COMPRESSED_TRANSACTION:
             why = "a transaction is compressed in an unknown format"
         elif event.flags & _IGNORABLE:
             return None
@@ -271,19 +251,19 @@ class Interpreter:
 
     def _unreadable(self, what: str, first: str) -> Entry:
         error = UnreadableError(what, f"{first} {SKIP_ENTRY}", code="log-unreadable")
-        return EndEntry(True, unreadable=error) if self._standalone else InsertEntry([], error)
+        return EndEntry(True, unreadable=error) if self._standalone else InsertEntry(None, error)
 
 
 def _query(event: BinlogEvent) -> tuple[str, str, int]:
     """Return the start of a statement, and the session's database and `sql_mode`."""
     body, end = event.body, event.end
-    schema_length, status_length = _QUERY_HEADER.unpack_from(body.read(event.post_header))
+    schema_length, status_length = QUERY_HEADER.unpack_from(body.read(event.post_header))
     status = body.read(status_length).ljust(_SQL_MODE.size, b"\xff")
     flags_code, mode_code, sql_mode = _SQL_MODE.unpack_from(status)
     if (flags_code, mode_code) != (0, 1):
         sql_mode = 0
     schema = body.read(schema_length + 1)[:-1]
-    if event.kind == _COMPRESSED_QUERY:
+    if event.kind == kinds.COMPRESSED_QUERY:
         body = inflated = InflatedBody(body.read, end - body.tell())
         end = inflated.end
     text = body.read(min(end - body.tell(), WHOLE_BYTES)).decode("utf-8", "replace")

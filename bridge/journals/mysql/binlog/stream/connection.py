@@ -11,7 +11,6 @@ from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
-from io import BufferedReader
 from typing import Any
 
 import pymysql
@@ -28,6 +27,8 @@ from bridge.journals.log.silence import LogSilence, is_readable
 from bridge.journals.mysql.binlog.events.wire import BinlogEventReader
 from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.stream.changes import BeginEntry, Entry, Interpreter
+from bridge.journals.mysql.binlog.stream.committed_rows import Step
+from bridge.journals.mysql.binlog.stream.runs import RunReader
 from bridge.journals.mysql.db.session import MysqlSession, connect_options
 from bridge.redact import redact
 
@@ -39,6 +40,7 @@ _BUFFER_BYTES = 262_144
 """With PyMySQL's 8 kB, the thread would wait for the interpreter lock after every few rows."""
 
 _GONE = 1236
+_SERVER_LOST = 2013
 _ACCESS_DENIED = frozenset({1045, 1227})
 
 _NO_TRANSACTION = "00000000-0000-0000-0000-000000000001:1"
@@ -60,6 +62,7 @@ class BinlogStream:
         interpreter: a new one.
         state: the transactions to skip.
         silence: limits the wait for the server.
+        runs: a new one; without it, `run` finds none.
 
     Raises:
         GoneError: the server does not have the log from there on.
@@ -73,7 +76,9 @@ class BinlogStream:
         *,
         is_mariadb: bool,
         silence: LogSilence,
+        runs: RunReader | None = None,
     ) -> None:
+        self._runs = runs
         self._silence = silence
         self._url = url = current_url(url)
         self._display_name = interpreter.display_name
@@ -111,6 +116,16 @@ class BinlogStream:
             raise self._error(e) from None
         return entry
 
+    def put_back(self, entry: Entry) -> None:
+        """Make `next` return this entry again."""
+        self._arrived.appendleft(entry)
+
+    def run(self, taken: GtidState, until: GtidState) -> Step | None:
+        """Between transactions, do as `RunReader.read`."""
+        if self._runs is None or self._arrived:
+            return None
+        return self._runs.read(self._events, taken, until)
+
     def arrives(self, until_s: float, wakeup: int) -> bool:
         """Between transactions, wait until the next one begins; `next` returns what was read.
 
@@ -119,7 +134,7 @@ class BinlogStream:
         try:
             while not (self._arrived and isinstance(self._arrived[-1], BeginEntry)):
                 left_s = until_s - time.monotonic()
-                if left_s <= 0 or not _has_input(self._connections[0], left_s, wakeup):
+                if left_s <= 0 or not self._has_input(left_s, wakeup):
                     return False
                 if (entry := self._interpreter.entry(self._events.next())) is not None:
                     self._arrived.append(entry)
@@ -141,6 +156,11 @@ class BinlogStream:
             if connection.open:
                 connection.close()
 
+    def _has_input(self, timeout_s: float, wakeup: int) -> bool:
+        if not self._events.input.is_empty:
+            return True
+        return _becomes_readable(self._connections[0], timeout_s, wakeup)
+
     def _connect(self, **settings: Any) -> Any:
         """Allow one connection for the dump and one for the library's queries, but no reconnect."""
         if len(self._connections) == 2:
@@ -150,11 +170,10 @@ class BinlogStream:
         except pymysql.Error as e:  # here, access is denied to the login, and not to the log
             raise self._error(e, logged_in=False) from None
         connection = self._connections[-1]
-        mysql.require_internals(connection, "_read_bytes", "_rfile", "_sock")
+        mysql.require_internals(connection, "_rfile", "_sock")
         with connection.cursor() as cursor:
             for statement in mysql_settings(autocommit=True):
                 cursor.execute(statement)
-        connection._rfile = BufferedReader(connection._rfile.detach(), _BUFFER_BYTES)
         return connection
 
     def _await_first_event(self, library: Any) -> None:
@@ -187,18 +206,20 @@ class BinlogStream:
         return mysql.connection_error(error, what, reached=True) or outage(what)
 
 
-def _receive(connections: list[Any], silence: LogSilence, size: int) -> bytes:
-    silence.begin()
-    try:
-        received: bytes = connections[0]._read_bytes(size)
-    except BaseException:
-        silence.give_up()
-        raise
-    silence.end()
+def _receive(connections: list[Any], silence: LogSilence) -> bytes:
+    """Wait for the next bytes; raise the error that PyMySQL would if none come."""
+    lost = "Lost connection to MySQL server during query"
+    with silence.waiting():
+        try:
+            received: bytes = connections[0]._rfile.read1(_BUFFER_BYTES)
+        except OSError as e:
+            raise pymysql.OperationalError(_SERVER_LOST, f"{lost} ({e})") from e
+        if not received:
+            raise pymysql.OperationalError(_SERVER_LOST, lost)
     return received
 
 
-def _has_input(connection: Any, timeout_s: float, wakeup: int) -> bool:
+def _becomes_readable(connection: Any, timeout_s: float, wakeup: int) -> bool:
     """Wait until a read would return or fail. PyMySQL's buffer, or TLS's, may hold the input."""
     sock = connection._sock
     if sock is None:

@@ -10,17 +10,16 @@ import uuid
 from base64 import b64encode
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import groupby
-from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import Any
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.numbering import with_numbers
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog.events.rows import RowValues, UpdatedValues
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.values import Value, Withheld
+from bridge.journals.mysql.binlog.stream.committed_rows import CommittedRows, joined_by_form
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions, placed_in_utc
 from bridge.journals.mysql.db.row_fetcher import decoded
@@ -32,7 +31,7 @@ from bridge.journals.shared.rows.plain import LoggedColumns, PlainRows, PlainTyp
 from bridge.journals.shared.rows.raw import RawFields
 from bridge.layouts import TagColumn, reference
 
-__all__ = ["CommittedRow", "RowEvaluator"]
+__all__ = ["RowEvaluator"]
 
 _STATEMENT_BYTES = 524_288
 """Values per statement, unless a single row has more."""
@@ -51,14 +50,6 @@ _PLAIN_TYPES = {
     "uuid": PlainType.STRING,
     "blob": PlainType.BYTES,
 }
-
-
-class CommittedRow(NamedTuple):
-    """A row's values, the commit time of its transaction, and its sort key."""
-
-    logged: RowValues
-    committed_ms: int
-    place: tuple[str, int]
 
 
 class RowEvaluator:
@@ -93,7 +84,7 @@ class RowEvaluator:
         self._uuids = {name.lower() for name, column in found.items() if column.kind == "uuid"}
         self._packet_bytes = int(session.value("SELECT @@max_allowed_packet"))
 
-    def events(self, rows: Sequence[CommittedRow], first: int) -> list[JournalRow]:
+    def events(self, blocks: Sequence[CommittedRows], first: int) -> Rows:
         """Return the events among the rows, in their order.
 
         Args:
@@ -102,29 +93,26 @@ class RowEvaluator:
         Raises:
             OperatorError: a row's values do not fit in a statement.
         """
-        events: list[JournalRow] = []
-        for (_, kind), group in groupby(rows, key=attrgetter("logged.columns", "logged.__class__")):
-            alike = list(group)
-            number = first + len(events) if first and self._table.is_outbox_from_log else None
-            found = self._converted_here(alike, number) or self._converted_by_server(alike, number)
-            events += map(_in_doubt, found) if kind is UpdatedValues else found
-        return events
+        parts: list[Sequence[JournalRow]] = []
+        number = first if first and self._table.is_outbox_from_log else None
+        for rows in joined_by_form(blocks):
+            found = self._converted_here(rows, number) or self._converted_by_server(rows, number)
+            parts.append(list(map(_in_doubt, found)) if rows.form.is_update else found)
+            if number is not None:
+                number += len(found)
+        return Rows.joined(parts)
 
-    def _converted_here(
-        self, alike: Sequence[CommittedRow], first: int | None
-    ) -> Sequence[JournalRow] | None:
+    def _converted_here(self, rows: CommittedRows, first: int | None) -> Rows | None:
         if self._as_keys:  # only the server computes their digests
             return None
         if self._in_utc:  # only the server adds their offset
             return None
-        rows, committed_ms, places = zip(*alike, strict=True)
-        by_column = zip(*[row.values for row in rows], strict=True)
+        if any(Withheld in set(map(type, values)) for values in rows.values):
+            return None
         logged = {
             column.name.lower(): (column, values)
-            for column, values in zip(rows[0].columns, by_column, strict=False)
+            for column, values in zip(rows.form.columns, rows.values, strict=True)
         }
-        if any(Withheld in set(map(type, values)) for _, values in logged.values()):
-            return None
         types, printed = {}, {}
         for name in self._names:
             column, values = logged[name.lower()]
@@ -132,16 +120,15 @@ class RowEvaluator:
             is_time = column.type_name in ("DATETIME", "TIMESTAMP")
             types[name] = PlainType.TIME if is_time else _PLAIN_TYPES.get(kind)
             printed[name] = _printed(values, kind)
-        return self._plain.events(LoggedColumns(types, printed, committed_ms, places), first)
+        plain = LoggedColumns(types, printed, rows.committed_ms, rows.places)
+        return self._plain.events(plain, first)
 
-    def _converted_by_server(
-        self, alike: Sequence[CommittedRow], first: int | None
-    ) -> list[JournalRow]:
-        events = [event for block in _blocks(alike) for event in self._events(block)]
+    def _converted_by_server(self, rows: CommittedRows, first: int | None) -> list[JournalRow]:
+        events = [event for block in _blocks(rows) for event in self._events(block)]
         return events if first is None else with_numbers(events, first)
 
-    def _events(self, rows: Sequence[CommittedRow]) -> Iterator[JournalRow]:
-        logged = rows[0].logged.columns
+    def _events(self, rows: CommittedRows) -> Iterator[JournalRow]:
+        logged, by_row = rows.form.columns, list(zip(*rows.values, strict=True))
         names = [column.name.lower() for column in logged]
         kinds = {name: self._kind(column) for name, column in zip(names, logged, strict=True)}
         at = names.index(self._payload)
@@ -153,25 +140,27 @@ class RowEvaluator:
         sent = [
             [
                 _digest(value) if is_copied and name == self._payload else _sent(value, kind)
-                for (name, kind), value in zip(kinds.items(), row.logged.values, strict=False)
+                for (name, kind), value in zip(kinds.items(), values, strict=True)
             ]
-            for row in rows
+            for values in by_row
         ]
-        for row, found in zip(rows, self._select(sent, kinds, is_copied=is_copied), strict=True):
+        selected = self._select(sent, kinds, is_copied=is_copied)
+        for values, committed_ms, place, found in zip(
+            by_row, rows.committed_ms, rows.places, selected, strict=True
+        ):
             is_event, pid, number, time, payload, *texts = found
             if not is_event:
                 continue
-            values = row.logged.values
             if is_copied:
                 payload = values[at] if isinstance(values[at], bytes) else None
             payload_bytes, text_bytes = len(payload or b""), sum(len(text or b"") for text in texts)
-            for name, value in zip(names, values, strict=False):
+            for name, value in zip(names, values, strict=True):
                 if isinstance(value, Withheld):
                     payload_bytes = value.size if name == self._payload else payload_bytes
                     text_bytes += value.size if name in self._not_payload else 0
             tags, kind, metadata = map(decoded, texts)
-            time = time if self._layout.timestamp else row.committed_ms
-            raw = (*RawFields(decoded(pid), number, timestamp_ms=time), *row.place)
+            time = time if self._layout.timestamp else committed_ms
+            raw = (*RawFields(decoded(pid), number, timestamp_ms=time), *place)
             content = Content(payload_bytes, text_bytes, payload, tags, kind, None, metadata)
             [event], _ = take_page([raw], self._make, {raw: content}.get, self._limits)
             yield event
@@ -248,18 +237,16 @@ def _in_doubt(event: JournalRow) -> JournalRow:
     return event if isinstance(event, UnreadableRow) else UnreadableRow.of(event, _UPDATED)
 
 
-def _blocks(rows: Sequence[CommittedRow]) -> Iterator[list[CommittedRow]]:
-    """Yield runs of rows that fit in a statement."""
-    block: list[CommittedRow] = []
-    room = _STATEMENT_BYTES
-    for row in rows:
-        size = row.logged.size + _VALUE_OVERHEAD * len(row.logged.columns)
-        if block and size > room:
-            yield block
-            block, room = [], _STATEMENT_BYTES
-        block.append(row)
+def _blocks(rows: CommittedRows) -> Iterator[CommittedRows]:
+    """Yield as many rows at a time as fit in a statement."""
+    first, room = 0, _STATEMENT_BYTES
+    for at, row_bytes in enumerate(rows.sizes):
+        size = row_bytes + _VALUE_OVERHEAD * len(rows.values)
+        if at > first and size > room:
+            yield rows[first:at]
+            first, room = at, _STATEMENT_BYTES
         room -= size
-    yield block
+    yield rows[first:]
 
 
 def _printed(values: Sequence[Any], kind: str) -> Sequence[bytes | None]:

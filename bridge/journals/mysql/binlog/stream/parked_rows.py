@@ -31,10 +31,11 @@ from bridge.journals.log.parked_rows import (
     remapped,
     unfit,
 )
-from bridge.journals.mysql.binlog.events.rows import RowImage, RowValues, absent_column
+from bridge.journals.mysql.binlog.events.rows import RowForm, absent_column
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.events.values import Value, skipper, value_reader
-from bridge.journals.mysql.binlog.stream.conversion import CommittedRow, RowEvaluator
+from bridge.journals.mysql.binlog.stream.committed_rows import CommittedRows
+from bridge.journals.mysql.binlog.stream.conversion import RowEvaluator
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
 from bridge.journals.mysql.db.column_sql import RowExpressions
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
@@ -60,15 +61,20 @@ _Originals = Callable[[Sequence[JournalRow]], Mapping[int, Original]]
 
 
 def logged_originals(
-    layout: Layout, found: Sequence[CommittedRow], events: Sequence[JournalRow]
+    layout: Layout, found: Sequence[CommittedRows], events: Sequence[JournalRow]
 ) -> Mapping[int, Original]:
     """Return the originals of some numbered events of a page, whose rows are `found`."""
-    images: dict[object, RowImage | None] = {row.place: row.logged.image for row in found}
-    return {
-        event.sequence_nr: _encoded(list(_decoded_image(image)), layout)
-        for event in events
-        if (image := images[event.place[:2]]) is not None
+    images = {
+        place: (rows.form.all_columns, image)
+        for rows in found
+        for place, image in zip(rows.places, rows.images, strict=True)
     }
+    originals = {}
+    for event in events:
+        logged, image = images[event.place[:2]]
+        if image is not None:
+            originals[event.sequence_nr] = _encoded(list(_decoded_image(logged, image)), layout)
+    return originals
 
 
 class BinlogOriginals:
@@ -149,8 +155,15 @@ class BinlogOriginals:
         if lacking := [name for name in names if name not in by_name]:
             return unfit(copy, f"its copy has no column {lacking[0]}")
         read, values = zip(*map(by_name.__getitem__, names), strict=True)
-        logged = RowValues(values, read, _size(values))
-        committed = CommittedRow(logged, copy.timestamp_ms, ("", 0))
+        committed = CommittedRows(
+            RowForm(read),
+            values=[[value] for value in values],
+            sizes=[_size(values)],
+            images=[None],
+            committed_ms=[copy.timestamp_ms],
+            preceding=[""],
+            numbers=[0],
+        )
         return remapped(copy, evaluator.events([committed], 0))
 
     def _fetch_referenced(self, copies: Sequence[JournalRow]) -> Sequence[JournalRow]:
@@ -219,8 +232,7 @@ class BinlogOriginals:
         return connect(self._url, f"{doing} parked rows of journal {self._table.table}")
 
 
-def _decoded_image(image: RowImage) -> Iterator[_Pair]:
-    logged, data = image
+def _decoded_image(logged: Sequence[LoggedColumn], data: bytes) -> Iterator[_Pair]:
     body = BytesIO(data)
     nulls = int.from_bytes(body.read((len(logged) + 7) // 8), "little")
     for at, column in enumerate(logged):

@@ -1,14 +1,17 @@
 """Read pages of rows from the binary log."""
 
 import time
+from bisect import bisect_right
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, NamedTuple
+from itertools import accumulate, chain
+from typing import NamedTuple
 from weakref import WeakMethod
 
+from bridge.core.model.columns import Rows
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, progress_key
@@ -20,8 +23,10 @@ from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import RowDecoder, copied_columns
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
 from bridge.journals.mysql.binlog.gtid_range import end_after
+from bridge.journals.mysql.binlog.stream.committed_rows import CommittedRows, Step
 from bridge.journals.mysql.binlog.stream.conversion import RowEvaluator
-from bridge.journals.mysql.binlog.stream.transactions import ServerLog, Step, Transactions
+from bridge.journals.mysql.binlog.stream.copied_rows import CopiedRows
+from bridge.journals.mysql.binlog.stream.transactions import ServerLog, Transactions
 from bridge.journals.mysql.db.catalog import columns
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
@@ -41,15 +46,42 @@ RECENT_READ_S = 2.0
 """Time limit for that."""
 
 _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
+_ROW_BYTES = _BLOCK.max_bytes // _BLOCK.max_rows
+"""With this much added for each row, the limit of bytes keeps that of rows too."""
+
+_NO_ROWS = Rows.of([])
 _WHOLE_VALUES = replace(_BLOCK, event=EventLimits(payload_bytes=2**32, metadata_bytes=2**32))
 
 
 class LogPage(NamedTuple):
     """Rows, the position after them, and whether that is the requested GTID set."""
 
-    rows: list[JournalRow]
+    rows: Rows
     end: BinlogPosition
     reached: bool
+
+
+class _PageRows:
+    """Collects the rows of a page, up to its limits."""
+
+    def __init__(self, limits: PageLimits) -> None:
+        self.blocks: list[CommittedRows] = []
+        self._rows_left = limits.max_rows
+        self._bytes_left = limits.max_bytes
+
+    def add(self, rows: CommittedRows) -> CommittedRows | None:
+        """Add the rows that fit, and return any others. The page's first row always fits."""
+        size, rest = sum(rows.sizes), None
+        if size > self._bytes_left or len(rows) > self._rows_left:
+            count = bisect_right(list(accumulate(rows.sizes)), self._bytes_left)
+            count = max(min(count, self._rows_left), 0 if self.blocks else 1)
+            rows, rest = rows[:count], rows[count:]
+            size = sum(rows.sizes)
+        if rows:
+            self.blocks.append(rows)
+            self._rows_left -= len(rows)
+            self._bytes_left -= size
+        return rest or None
 
 
 class LogReader:
@@ -70,9 +102,9 @@ class LogReader:
         transactions: Transactions,
         limits: PageLimits,
         require_logged: Callable[[GtidState], object],
-        events_of: Callable[[list[Any], int], list[JournalRow]],
+        events_of: Callable[[Sequence[CommittedRows], int], Rows],
     ) -> None:
-        self.last_rows: list[Any] = []
+        self.last_rows: Sequence[CommittedRows] = ()
         self.preceding: list[JournalRow] = []
         self._events_of = events_of
         self._require_logged = require_logged
@@ -108,7 +140,7 @@ class LogReader:
         """Return `taken` with the log's next transaction, which must exist."""
         steps = self._seek(BinlogPosition(taken))
         self._end = None
-        return next(after for row, _, after, _ in steps if row is None)
+        return next(step.end.taken for step in steps if not step.end.rows)
 
     def read(self, position: BinlogPosition, until: GtidState, first: int = 0) -> LogPage:
         """Return the next page after a position, up to the committed GTID set `until`.
@@ -117,42 +149,36 @@ class LogReader:
             first: see `RowEvaluator.events`.
         """
         steps = self._seek(position) if self._end != position else self._steps
-        rows: list[Any] = []
-        self.last_rows = rows
-        taken, number = position.taken, position.rows
+        self._transactions.wanted = until
+        page = _PageRows(self._limits)
+        self.last_rows = page.blocks
+        end = BinlogPosition(position.taken, position.rows)
         if self._passed is not None:
             if not until.covers(self._passed):  # logged, but still waiting for a replica
-                return LogPage([], position, reached=True)
-            taken, self._passed = self._passed, None
-        if covered := taken.covers(until):
-            self._end = BinlogPosition(taken, number)
-            return LogPage([], self._end, reached=True)
-        room, deadline = self._limits.max_bytes, time.monotonic() + READ_S
-        step, self._held = self._held, None
+                return LogPage(_NO_ROWS, position, reached=True)
+            end, self._passed = BinlogPosition(self._passed, position.rows), None
+        if end.taken.covers(until):
+            self._end = end
+            return LogPage(_NO_ROWS, end, reached=True)
+        reached, deadline = False, time.monotonic() + READ_S
+        held, self._held = self._held, None
+        self._end = None  # after a failure, also of the conversion, the next call seeks
         try:
-            while step is not None or not covered:
-                row, size, after, count = step = step or next(steps)
-                if row is None:
-                    covered = after.covers(until)
-                else:
-                    room -= size
-                    if rows and (room < 0 or len(rows) == self._limits.max_rows):
-                        self._held = step
-                        break
-                    rows.append(row)
-                step, taken, number = None, after, count
-                if not rows and time.monotonic() > deadline:
+            for step in chain([held], steps) if held else steps:
+                if step.rows and (rest := page.add(step.rows)):
+                    self._held, end = Step(rest, step.end), rest.start
+                    break
+                end = step.end
+                reached = not end.rows and end.taken.covers(until)
+                if reached or (not page.blocks and time.monotonic() > deadline):
                     break
         except BridgeError:
-            self._end = None
-            if rows:  # the next call reads the rest again, and fails then
-                events = self._events_of(rows, first)
-                return LogPage(events, BinlogPosition(taken, number), reached=False)
+            if page.blocks:  # the next call reads the rest again, and fails then
+                return LogPage(self._events_of(page.blocks, first), end, reached=False)
             raise
-        self._end = None  # if the conversion fails, the next call reads these rows again
-        events = self._events_of(rows, first)
-        self._end = BinlogPosition(taken, number)
-        return LogPage(events, self._end, reached=covered and self._held is None)
+        events = self._events_of(page.blocks, first)
+        self._end = end
+        return LogPage(events, end, reached)
 
     @property
     def can_wait(self) -> bool:
@@ -166,9 +192,9 @@ class LogReader:
         end, self._end = self._end, None  # after a failure, the next read seeks
         with suppress(OperatorError):  # that read raises it, once the transaction is committed
             while self._held is None and self._transactions.begins(deadline, wakeup):
-                row, _, after, _ = step = next(self._steps)
-                if row is None:
-                    self._passed = after
+                step = next(self._steps)
+                if step.rows is None:
+                    self._passed = step.end.taken
                 else:
                     self._held = step
             self._end = end
@@ -196,22 +222,24 @@ class LogReader:
         earlier = BinlogPosition(since)
         passed, last = deque[RowKey](maxlen=RECENT_EVENTS), deque[JournalRow](maxlen=KEPT_EVENTS)
         end, deadline = earlier, time.monotonic() + RECENT_READ_S
-        rows: list[Any] = []
+        blocks: list[CommittedRows] = []
         room = _BLOCK.max_bytes
 
         def keep_keys() -> None:
-            last.extend(events := self._events_of(rows, 0))
-            passed.extend(RowKey(*row[:2]) for row in events)
-            rows.clear()
+            events = self._events_of(blocks, 0)
+            last.extend(events[-KEPT_EVENTS:])
+            passed.extend(map(RowKey, events.persistence_ids, events.sequence_nrs, strict=True))
+            blocks.clear()
 
         try:
             steps = self._seek(earlier)
+            self._transactions.wanted = position.taken
             while progress_key(end) < progress_key(position) and time.monotonic() < deadline:
-                row, size, taken, number = next(steps)
-                end, room = BinlogPosition(taken, number), room - size
-                if row is not None:
-                    rows.append(row)
-                if room < 0 or len(rows) == _BLOCK.max_rows:
+                rows, end = self._cut_at(position, next(steps))
+                if rows:
+                    blocks.append(rows)
+                    room -= sum(rows.sizes) + _ROW_BYTES * len(rows)
+                if room < 0:
                     keep_keys()
                     room = _BLOCK.max_bytes
         except OperatorError:  # it was purged or is unreadable, but none of it is to be published
@@ -224,6 +252,15 @@ class LogReader:
             if self._end == position and position.taken.size - since.size <= RECENT_TRANSACTIONS:
                 self.preceding = list(last)
         return list(passed)
+
+    def _cut_at(self, position: BinlogPosition, step: Step) -> Step:
+        """Hold back the rows of a step that follow a position inside their transaction."""
+        rows, end = step
+        if not (rows and end.rows and progress_key(end) > progress_key(position)):
+            return step
+        count = bisect_right(rows.numbers, position.rows)
+        self._held = Step(rows[count:], end)
+        return Step(rows[:count], BinlogPosition(end.taken, position.rows))
 
 
 def open_log(
@@ -247,11 +284,12 @@ def open_log(
     if (event_id := table.layout.identity) and not reference(event_id).members:
         log.replaced = ReplacedRows(event_id, log.charsets, is_mariadb=session.is_mariadb)
     skipped = skipped or SkippedEntries.stored(session, table)
-    transactions = Transactions(log, table.row_maker, limits, skipped)
+    transactions = Transactions(log, limits, skipped)
     log.decoder.later_renames = WeakMethod(transactions.later_renames)
     require_logged = partial(end_after, session, table.table)
     if copied_columns(table.layout):
-        return LogReader(transactions, limits, require_logged, lambda rows, _: rows)
+        copier = CopiedRows(table.row_maker, limits)
+        return LogReader(transactions, limits, require_logged, copier.events)
     evaluator = RowEvaluator(session, table, limits, as_keys=as_keys)
     return LogReader(transactions, limits, require_logged, evaluator.events)
 

@@ -1,33 +1,30 @@
-"""Yield the committed rows of the binary log, each with the position after it.
+"""Yield the committed rows of the binary log, in blocks, each with the position after it.
 
 Not everything in the log was committed. A rolled-back transaction is logged if it created a
 temporary table, and so are rows after a savepoint that it rolled back to. So a transaction's
 outcome is determined before its first row is returned. A transaction that does not fit in memory is
-read twice: once to its end, and then row by row.
+read twice: once to its end, and then event by event.
 
 The rows of an XA transaction are logged when it is prepared. They count as rows of its XA COMMIT,
 so a position needs no list of prepared transactions: a reader looks back for those it has not seen.
 """
 
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from bisect import bisect_right
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import count, repeat
-from typing import Any
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.losses import LossCause
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition
-from bridge.core.model.rows import JournalRow
 from bridge.journals.log.silence import LogSilence
 from bridge.journals.mysql.binlog.events.replaced_rows import ReplacedRows
 from bridge.journals.mysql.binlog.events.rows import (
     SKIP_ENTRY,
-    LoggedRow,
+    LoggedRows,
     RowDecoder,
-    RowValues,
     UnreadableError,
 )
 from bridge.journals.mysql.binlog.gaps import SkippedEntries
@@ -40,28 +37,18 @@ from bridge.journals.mysql.binlog.stream.changes import (
     RollbackEntry,
     SavepointEntry,
 )
+from bridge.journals.mysql.binlog.stream.committed_rows import CommittedRows, Step
 from bridge.journals.mysql.binlog.stream.connection import BinlogStream
-from bridge.journals.mysql.binlog.stream.conversion import CommittedRow
+from bridge.journals.mysql.binlog.stream.runs import RunReader
 from bridge.journals.mysql.binlog.stream.side_effects import SideEffect, side_effect
 from bridge.journals.mysql.db.session import MysqlSession
-from bridge.journals.shared.rows.mapper import RowMaker
-from bridge.journals.shared.rows.page_builder import MANY_ROWS, Content, take_columns, take_page
-from bridge.journals.shared.rows.raw import PAYLOAD, SIZE, RawRow
 from bridge.logs import get_logger
 from bridge.logs.losses import report_loss
 from bridge.logs.rate_limit import LogRateLimiter
 
-__all__ = ["ServerLog", "Step", "Transactions"]
+__all__ = ["ServerLog", "Transactions"]
 
 _log = get_logger("bridge.journals")
-
-Step = tuple[JournalRow | CommittedRow | None, int, GtidState, int]
-"""A row, or None at the end of a transaction; its size in bytes; and the fields of the
-`BinlogPosition` after it, which is too slow to create for each row.
-"""
-
-# This runs for every event, and a named tuple's own constructor is twice as slow.
-_new_row: Callable[[tuple[object, ...]], CommittedRow] = partial(tuple.__new__, CommittedRow)
 
 _ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
 _LOOK_BACK = (100, 10_000, 1_000_000)
@@ -89,13 +76,14 @@ class ServerLog:
 
     def open(self, after: GtidState, *, decodes: bool = True) -> BinlogStream:
         """Open a stream. Unless it `decodes`, it shows only where the journal has rows."""
-        interpreter = Interpreter(self.table)
+        interpreter, runs = Interpreter(self.table), None
         if decodes:
             effect_of = partial(side_effect, self.session, self.table)
             interpreter = Interpreter(self.table, self.decoder, effect_of, self.replaced)
+            runs = RunReader(self.table, self.decoder)
         is_mariadb = self.session.is_mariadb
         return BinlogStream(
-            self.url, interpreter, after, is_mariadb=is_mariadb, silence=self.silence
+            self.url, interpreter, after, is_mariadb=is_mariadb, silence=self.silence, runs=runs
         )
 
     def oldest(self) -> GtidState:
@@ -136,24 +124,22 @@ class Transactions:
     """Reads forward from a position; used by one thread at a time, except for `interrupt`.
 
     Args:
-        make: the layout's row mapper.
         limits: a transaction is buffered up to the bytes of a page, and so are all prepared ones.
         skipped: decides about unreadable entries.
 
     Attributes:
         may_have_missed: set with each report of `events_possibly_missed`.
         published: these transactions are read again at a start, but not reported again.
+        wanted: a step may pass many of these transactions at once, but only one of any others.
     """
 
-    def __init__(
-        self, log: ServerLog, make: RowMaker, limits: PageLimits, skipped: SkippedEntries
-    ) -> None:
+    def __init__(self, log: ServerLog, limits: PageLimits, skipped: SkippedEntries) -> None:
         self._log = log
-        self._make = make
         self._limits = limits
         self._skipped = skipped
         self.may_have_missed = False
         self.published = GtidState()
+        self.wanted = GtidState()
         self._log_limiter = LogRateLimiter(_QUIET_S)
         self._stream: BinlogStream | None = None
         self._second: BinlogStream | None = None  # reads another part of the log meanwhile
@@ -172,7 +158,7 @@ class Transactions:
         Raises:
             GoneError: immediately, if the log after that position is not available.
         """
-        self._searched = self._last_drop = GtidState()
+        self.wanted = self._searched = self._last_drop = GtidState()
         return self._steps(self._begin(position.taken), position)
 
     def begins(self, until_s: float, wakeup: int) -> bool:
@@ -199,10 +185,13 @@ class Transactions:
     def _steps(self, stream: BinlogStream, position: BinlogPosition) -> Iterator[Step]:
         taken, known = position.taken, position.rows
         prepared: dict[str, _Outcome] = {}
-        outcomes = self._outcomes(stream, taken)
         while True:
+            if not known and (run := stream.run(taken, self.wanted)):
+                taken = run.end.taken
+                yield run
+                continue
             self._decoding = taken
-            outcome = next(outcomes)
+            outcome = self._outcome(stream, taken)
             end, after = outcome.end, outcome.after
             if end.unreadable is not None:
                 self._pass(end.unreadable, end.effect, after)
@@ -215,14 +204,14 @@ class Transactions:
                     source = self._find_prepared(end.completes, prepared, taken, after)
             if end.committed and source is not None and source.inserts:
                 self._decoding = source.before
-                inserts = source.held or _inserts(self._begin(source.before))
-                rows = self._readable(inserts, source.undone, after)
-                yield from self._rows(rows, taken, known, outcome.committed_ms)
                 if not source.held:
-                    same = self._stream if source is outcome else None
-                    outcomes = self._outcomes(same or self._begin(after), after)
+                    stream = self._begin(source.before)
+                rows = self._readable(source.held or _inserts(stream), source.undone, after)
+                yield from _committed(rows, taken, known, outcome.committed_ms)
+                if not source.held and source is not outcome:
+                    stream = self._begin(after)
             taken, known = after, 0
-            yield None, 0, taken, 0
+            yield Step(None, BinlogPosition(taken))
 
     def _keep(self, prepared: dict[str, _Outcome], xa_id: str, outcome: _Outcome) -> None:
         prepared[xa_id] = outcome
@@ -265,70 +254,62 @@ class Transactions:
             return
         self._second = stream = self._log.open(since, decodes=False)
         try:
-            for outcome in self._outcomes(stream, since):
-                outcome.held = None
+            taken = since
+            while not taken.covers(until):
+                outcome = self._outcome(stream, taken)
+                outcome.held, taken = None, outcome.after
                 yield outcome
-                if outcome.after.covers(until):
-                    return
         finally:
             self._second = None
             stream.close()
 
-    def _outcomes(self, stream: BinlogStream, taken: GtidState) -> Iterator[_Outcome]:
-        begun: BeginEntry | None = None
-        while True:
-            incident = None  # MariaDB logs it between transactions
-            while begun is None:
-                entry = stream.next()
-                if isinstance(entry, BeginEntry):
-                    begun = entry
-                elif isinstance(entry, EndEntry):
-                    incident = incident or entry.unreadable
-            outcome = _Outcome(taken, taken.having(begun.gtid), begun.committed_ms, _UNFINISHED)
-            begun = self._read_to_end(stream, outcome)
-            if incident is not None:
-                outcome.end = replace(outcome.end, unreadable=incident, effect=None)
-            yield outcome
-            taken = outcome.after
+    def _outcome(self, stream: BinlogStream, taken: GtidState) -> _Outcome:
+        """Read the transaction that follows these GTIDs."""
+        incident = None  # MariaDB logs it between transactions
+        while not isinstance(entry := stream.next(), BeginEntry):
+            if isinstance(entry, EndEntry):
+                incident = incident or entry.unreadable
+        outcome = _Outcome(taken, taken.having(entry.gtid), entry.committed_ms, _UNFINISHED)
+        self._read_to_end(stream, outcome)
+        if incident is not None:
+            outcome.end = replace(outcome.end, unreadable=incident, effect=None)
+        return outcome
 
-    def _read_to_end(self, stream: BinlogStream, outcome: _Outcome) -> BeginEntry | None:
-        """Fill in the outcome; return the next beginning if the transaction has no end."""
+    def _read_to_end(self, stream: BinlogStream, outcome: _Outcome) -> None:
         savepoints: dict[str, int] = {}
         while True:
             entry = stream.next(with_rows=outcome.held is not None)
             if isinstance(entry, InsertEntry):
+                sizes = entry.rows.sizes if entry.rows else [0]
                 outcome.inserts += 1
-                outcome.size += 0 if entry.rows else _ROW_OVERHEAD
-                for row in entry.rows:
-                    outcome.size += (
-                        row.size if isinstance(row, RowValues) else row[0][SIZE]
-                    ) + _ROW_OVERHEAD
+                outcome.size += sum(sizes) + _ROW_OVERHEAD * len(sizes)
                 if outcome.size > self._limits.max_bytes:
                     outcome.held = None
                 elif outcome.held is not None:
                     outcome.held.append(entry)
             elif isinstance(entry, EndEntry):
                 outcome.end = entry
-                return None
+                return
             elif isinstance(entry, SavepointEntry):
                 savepoints[entry.name.lower()] = outcome.inserts
             elif isinstance(entry, RollbackEntry):
                 first = savepoints.get(entry.name.lower(), 0)
                 outcome.undone |= IdRanges.between(first, outcome.inserts - 1)
             else:  # the server crashed before the end was logged
-                return entry
+                stream.put_back(entry)
+                return
 
     def _readable(
         self, inserts: Iterable[InsertEntry], undone: IdRanges, after: GtidState
-    ) -> Iterator[list[LoggedRow]]:
+    ) -> Iterator[LoggedRows]:
         """Yield the rows that were not rolled back, of the transaction that ends at `after`."""
         for at, entry in enumerate(inserts):
             if undone.ranges and at in undone:
                 continue
             error, effect = entry.unreadable, entry.effect
-            if error is None or (effect and effect.if_dropped and not self._drops_follow(after)):
+            if entry.rows:
                 yield entry.rows
-            else:
+            elif error and not (effect and effect.if_dropped and not self._drops_follow(after)):
                 self._pass(error, effect, after)
 
     def _pass(self, error: UnreadableError, effect: SideEffect | None, after: GtidState) -> None:
@@ -353,47 +334,21 @@ class Transactions:
         self._searched = end
         return not after.covers(self._last_drop)
 
-    def _rows(
-        self, inserts: Iterable[list[LoggedRow]], taken: GtidState, known: int, committed_ms: int
-    ) -> Iterator[Step]:
-        """Yield the rows of the transaction after `taken`, except for the first `known`."""
-        before, number, make = str(taken), 0, self._make
-        for rows in inserts:
-            if number >= known and (page := self._by_column(rows, before, number)):
-                yield from zip(*page, repeat(taken), count(number + 1), strict=False)
-                number += len(rows)
-                continue
-            for logged in rows:
-                number += 1
-                if number <= known:
-                    continue
-                if isinstance(logged, RowValues):
-                    if not logged.is_sent:
-                        committed = _new_row((logged, committed_ms, (before, number)))
-                        yield committed, logged.size, taken, number
-                else:
-                    values, content = logged
-                    raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
-                    row = make(raw, raw[PAYLOAD]) if content is None else self._large(raw, content)
-                    yield row, raw[SIZE], taken, number
 
-    def _by_column(
-        self, rows: Sequence[LoggedRow], before: str, number: int
-    ) -> tuple[list[JournalRow], Sequence[int]] | None:
-        """Return the events and sizes of the rows after `number`; None if any is unusual."""
-        if not rows or isinstance(rows[0], RowValues):
-            return None
-        plain = [row[0] for row in rows if not isinstance(row, RowValues) and row[1] is None]
-        if len(plain) < max(len(rows), MANY_ROWS):
-            return None
-        keys = [before] * len(rows), range(number + 1, number + 1 + len(rows))
-        columns: list[Sequence[Any]] = [*zip(*plain, strict=True), *keys]
-        events = take_columns(columns, self._make, self._limits)
-        return (events, columns[SIZE]) if events and len(events) == len(rows) else None
-
-    def _large(self, raw: RawRow, content: Content) -> JournalRow:
-        [row], _ = take_page([raw], self._make, lambda _: content, self._limits)
-        return row
+def _committed(
+    inserts: Iterable[LoggedRows], taken: GtidState, known: int, committed_ms: int
+) -> Iterator[Step]:
+    """Yield the rows of the transaction after `taken`, except for the first `known`."""
+    preceding, last = str(taken), 0
+    for logged in inserts:
+        count = len(logged.sizes)
+        numbers = range(last + 1, last + 1 + count)
+        rows = CommittedRows.unsent(logged, [committed_ms] * count, [preceding] * count, numbers)
+        if last < known:
+            rows = rows[bisect_right(rows.numbers, known) :]
+        last += count
+        if rows:
+            yield Step(rows, BinlogPosition(taken, rows.numbers[-1]))
 
 
 def _inserts(stream: BinlogStream) -> Iterator[InsertEntry]:

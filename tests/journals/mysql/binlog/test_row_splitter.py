@@ -1,15 +1,14 @@
-"""The loop for plain values gives the rows that the general readers give."""
+"""Rows that are split in memory equal those that are read value by value."""
 
 import struct
 from collections.abc import Iterator
 from contextlib import closing
-from typing import Any
 
 import pytest
 
 from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.binlog.events import rows as decoding
-from bridge.journals.mysql.binlog.events.plain_values import plain_fields, plain_values
+from bridge.journals.mysql.binlog.events.row_splitter import RowSplitter, SplitRows
 from bridge.journals.mysql.binlog.events.table_map import ColumnKind, LoggedColumn
 from bridge.journals.ports.journal import PageLimits
 from tests.contracts.journal_subject import WIDE, Reading
@@ -29,19 +28,22 @@ def loose(logged_url: str) -> Iterator[LooseDatabase]:
 
 def _read_both_ways(subject: MysqlSubject, monkeypatch: pytest.MonkeyPatch) -> list[JournalRow]:
     counts = []
+    split = RowSplitter.split
 
-    def counted(*arguments: Any) -> list[list[Any]]:
-        found = plain_values(*arguments)
-        counts.append(len(found))
+    def counted(splitter: RowSplitter, data: bytes) -> SplitRows:
+        found = split(splitter, data)
+        counts.append(len(found.images))
         return found
 
-    monkeypatch.setattr(decoding, "plain_values", counted)
+    monkeypatch.setattr(RowSplitter, "split", counted)
     plain = Reading(subject).poll()
     assert sum(counts) == len(plain)
     assert Reading(subject, PageLimits(WIDE.max_rows, 1)).poll() == plain  # each read twice
-    monkeypatch.setattr(decoding, "plain_fields", lambda *_, **__: None)
+    monkeypatch.setattr(decoding, "WHOLE_BYTES", 0)
+    counts.clear()
     general = Reading(subject).poll()
     assert (plain, reasons(plain)) == (general, reasons(general))
+    assert not counts
     return plain
 
 
@@ -81,10 +83,10 @@ def test_a_truncated_row_is_refused() -> None:
         LoggedColumn("INTEGER", ColumnKind.INTEGER, 4),
         LoggedColumn("BLOB", ColumnKind.STRING, 3, has_length=True),
     ]
-    fields = plain_fields(columns, [0, 1], integers=[0], unread=2)
-    assert fields is not None
-    row = struct.pack("<Bi", 0, -7) + b"\2\0\0ab"
-    assert plain_values(row + b"\3", fields, 3) == [[-7, b"ab", 10], [None, None, 11]]
+    splitter = RowSplitter(columns)
+    number = struct.pack("<i", -7)
+    row = b"\0" + number + b"\2\0\0ab"
+    assert splitter.split(row + b"\3") == ([[number, None], [b"ab", None]], [row, b"\3"])
     for length in range(1, len(row)):
         with pytest.raises(ValueError, match="length does not match"):
-            plain_values(row[:length], fields, 3)
+            splitter.split(row[:length])

@@ -1,0 +1,58 @@
+"""The types of binlog events, of MySQL and of MariaDB."""
+
+__all__ = [
+    "ABOUT_FILES",
+    "COMPRESSED_QUERY",
+    "COMPRESSED_ROWS",
+    "COMPRESSED_TRANSACTION",
+    "FORMAT_DESCRIPTION",
+    "GTIDS",
+    "INCIDENT",
+    "MARIADB_GTID",
+    "QUERIES",
+    "QUERY",
+    "ROTATE",
+    "TABLE_MAP",
+    "UPDATE_ROWS",
+    "WITHOUT_EFFECT",
+    "WITH_EXTRA_DATA",
+    "WRITE_ROWS",
+    "WRITE_ROWS_V1",
+    "XA_PREPARE",
+    "XID",
+]
+
+QUERY = 2
+ROTATE = 4
+FORMAT_DESCRIPTION = 15
+XID = 16
+_LOAD_DATA = 18
+TABLE_MAP = 19
+WRITE_ROWS_V1 = 23
+INCIDENT = 26
+_MYSQL_GTID = 33
+XA_PREPARE = 38
+_PARTIAL_JSON_UPDATE = 39
+COMPRESSED_TRANSACTION = 40
+MARIADB_GTID = 162
+COMPRESSED_QUERY = 165
+
+GTIDS = frozenset({_MYSQL_GTID, MARIADB_GTID})
+QUERIES = frozenset({QUERY, _LOAD_DATA, COMPRESSED_QUERY})
+
+WRITE_ROWS = frozenset({WRITE_ROWS_V1, 30, 166, 169})
+UPDATE_ROWS = frozenset({24, 31, 167, 170})
+"""MySQL's partial update of JSON is not among them: no REPLACE causes it."""
+
+WITH_EXTRA_DATA = frozenset({30, 31, 169, 170})
+COMPRESSED_ROWS = frozenset({166, 167, 169, 170})
+"""Variants of both."""
+
+_DELETE_ROWS = (25, 32, 168, 171)
+_HEARTBEATS = (27, 41)
+_STATEMENT_CONTEXT = (5, 13, 14, 17, 29, 160)
+
+WITHOUT_EFFECT = frozenset({*_DELETE_ROWS, _PARTIAL_JSON_UPDATE, *_HEARTBEATS, *_STATEMENT_CONTEXT})
+"""They add no row to any table."""
+
+ABOUT_FILES = frozenset({3, FORMAT_DESCRIPTION, 35, 161, 163, 164})
