@@ -123,7 +123,7 @@ class RowEvaluator:
         plain = LoggedColumns(types, printed, rows.committed_ms, rows.places)
         return self._plain.events(plain, first)
 
-    def _converted_by_server(self, rows: CommittedRows, first: int | None) -> list[JournalRow]:
+    def _converted_by_server(self, rows: CommittedRows, first: int | None) -> Sequence[JournalRow]:
         events = [event for block in _blocks(rows) for event in self._events(block)]
         return events if first is None else with_numbers(events, first)
 
