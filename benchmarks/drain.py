@@ -27,10 +27,12 @@ class Measured:
     Attributes:
         rate: rows per second, from connecting to the last commit.
         peak_mb: largest resident size of the process.
+        cpu_s: CPU time of all its threads, over the same span as the rate.
     """
 
     rate: float
     peak_mb: float
+    cpu_s: float
 
 
 def measure_relay(setting: Setting, rows: int, config: Path | None = None) -> Measured:
@@ -42,7 +44,7 @@ def measure_relay(setting: Setting, rows: int, config: Path | None = None) -> Me
     command = [sys.executable, "-m", "benchmarks.drain", str(config or setting.write_config())]
     done = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True)
     found = json.loads(done.stdout)
-    return Measured(rows / found["seconds"], found["peak_mb"])
+    return Measured(rows / found["seconds"], found["peak_mb"], found["cpu_s"])
 
 
 def _main() -> None:
@@ -50,9 +52,10 @@ def _main() -> None:
     tune_relay()
     relay = assemble_relay(load_config(Path(sys.argv[1]), {}), JOURNAL, until_caught_up=True)
     tune_gc()
-    began = time.perf_counter()
+    began, began_cpu = time.perf_counter(), time.process_time()
     relay.run()
-    print(json.dumps({"seconds": time.perf_counter() - began, "peak_mb": peak_mb()}))
+    seconds, cpu_s = time.perf_counter() - began, time.process_time() - began_cpu
+    print(json.dumps({"seconds": seconds, "peak_mb": peak_mb(), "cpu_s": cpu_s}))
 
 
 if __name__ == "__main__":

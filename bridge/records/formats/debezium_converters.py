@@ -3,14 +3,16 @@
 The bytes must be exact, because a key's bytes select its partition.
 """
 
+import json
 import math
 import re
-from base64 import b64encode
 from decimal import Decimal
 from functools import lru_cache
 from typing import Literal, NamedTuple
 
-__all__ = ["ConnectSchema", "ConnectValue", "Converter", "convert", "java_string"]
+import msgspec
+
+__all__ = ["ConnectSchema", "ConnectValue", "Converter", "convert", "java_string", "parse_double"]
 
 Converter = Literal["string", "json", "json-schemas", "bytes", "avro", "apicurio-avro"]
 """StringConverter, JsonConverter without and with ``schemas.enable``, BinaryDataConverter, or
@@ -19,19 +21,12 @@ Confluent's or Apicurio's AvroConverter."""
 type ConnectValue = (
     "bool | int | float | str | bytes | list[ConnectValue] | dict[str, ConnectValue] | None"
 )
-"""A value that fits its schema. A struct is a dict with all of the schema's fields, in order."""
+"""A value that fits its schema. A struct is a dict with all of the schema's fields, in order.
+A float comes from `parse_double`."""
 
 _MAX_CACHED = 1_000
-_ESCAPED = re.compile('["\\\\\x00-\x1f\ud800-\udfff\U00010000-\U0010ffff]')
-_SHORT_ESCAPES = {
-    '"': '\\"',
-    "\\": "\\\\",
-    "\b": "\\b",
-    "\f": "\\f",
-    "\n": "\\n",
-    "\r": "\\r",
-    "\t": "\\t",
-}
+_ESCAPED = re.compile(r"\\\\|\\u([0-9a-f]{4})|[\U00010000-\U0010ffff]")
+"""An escaped backslash, so that a "u" after it is left alone, and what Jackson writes otherwise."""
 
 
 class ConnectSchema(NamedTuple):
@@ -45,12 +40,22 @@ class ConnectSchema(NamedTuple):
     items: ConnectSchema | None = None
 
 
+class _Scientific(float):
+    """A double that Java may print with an exponent. All others it prints as Python does."""
+
+
+def parse_double(text: str) -> float:
+    """Return the value of a JSON number. Its type tells the JSON writer how to print it."""
+    number = float(text)
+    return number if _is_plain(number) else _Scientific(number)
+
+
 def convert(converter: Converter, schema: ConnectSchema, value: ConnectValue) -> bytes | None:
     """Return the key or value of a record, as a converter without a registry writes it."""
     if converter == "json":
-        return _json(value).encode()
+        return _json(value)
     if converter == "json-schemas":
-        return f'{{"schema":{_schema_json(schema)},"payload":{_json(value)}}}'.encode()
+        return b'{"schema":%b,"payload":%b}' % (_schema_json(schema), _json(value))
     if value is None or isinstance(value, bytes):
         return value
     return java_string(value).encode(errors="replace")  # Java writes "?" for a lone surrogate
@@ -68,48 +73,62 @@ def java_string(value: ConnectValue) -> str:
         case dict():
             present = (f"{name}={java_string(v)}" for name, v in value.items() if v is not None)
             return f"Struct{{{','.join(present)}}}"
-    return _json(value)
+    return _json(value).decode()
 
 
-def _json(value: ConnectValue) -> str:
-    match value:
-        case str():
-            return _quoted(value)
-        case dict():
-            return f"{{{','.join([f'{_quoted(name)}:{_json(v)}' for name, v in value.items()])}}}"
-        case list():
-            return f"[{','.join(map(_json, value))}]"
-        case float():
-            return _double(value) if math.isfinite(value) else f'"{_double(value)}"'
-        case bytes():
-            return f'"{b64encode(value).decode()}"'
-    return "null" if value is None else str(value).lower()
+def _json(value: ConnectValue) -> bytes:
+    """Write JSON as Jackson does."""
+    data = _compact_json(value)
+    if data.isascii() and b"\\u" not in data:
+        return data
+    return _ESCAPED.sub(_escape, data.decode()).encode()
 
 
-def _quoted(text: str) -> str:
-    return f'"{_ESCAPED.sub(_escape, text)}"'
+def _compact_json(value: ConnectValue) -> bytes:
+    try:
+        return _ENCODER.encode(value)
+    except UnicodeEncodeError:  # msgspec refuses a lone surrogate, so it gets only the other parts
+        match value:
+            case dict():
+                members = (b"%b:%b" % tuple(map(_compact_json, pair)) for pair in value.items())
+                return b"{%b}" % b",".join(members)
+            case list():
+                return b"[%b]" % b",".join(map(_compact_json, value))
+        return json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace")
+
+
+def _scientific_json(number: _Scientific) -> msgspec.Raw | str:
+    text = _double(number)
+    return msgspec.Raw(text) if math.isfinite(number) else text
+
+
+_ENCODER = msgspec.json.Encoder(enc_hook=_scientific_json)
 
 
 def _escape(found: re.Match[str]) -> str:
     """Escape as Jackson does: in upper case, and with a surrogate pair above U+FFFF."""
-    if short := _SHORT_ESCAPES.get(found[0]):
-        return short
-    units = found[0].encode("utf-16-be", "surrogatepass").hex(" ", 2).upper()
-    return "".join(f"\\u{unit}" for unit in units.split())
+    if found[0] == "\\\\":
+        return found[0]
+    units = found[1] or found[0].encode("utf-16-be").hex(" ", 2)
+    return "".join(f"\\u{unit}" for unit in units.upper().split())
+
+
+def _is_plain(number: float) -> bool:
+    return 1e-3 <= abs(number) < 1e7 or number == 0
 
 
 def _double(number: float) -> str:
     """Format as ``Double.toString`` does since Java 19: the shortest digits that round-trip."""
     if math.isinf(number):
         return "Infinity" if number > 0 else "-Infinity"
-    if number == 0 or 1e-3 <= abs(number) < 1e7:
+    if _is_plain(number):
         return repr(number)
     mantissa, _, exponent = f"{Decimal(repr(number)).normalize():E}".partition("E")
     return f"{mantissa if '.' in mantissa else f'{mantissa}.0'}E{int(exponent)}"
 
 
 @lru_cache(_MAX_CACHED)
-def _schema_json(schema: ConnectSchema) -> str:
+def _schema_json(schema: ConnectSchema) -> bytes:
     return _json(_described(schema))
 
 

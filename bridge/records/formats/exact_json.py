@@ -13,6 +13,7 @@ from itertools import repeat
 from operator import itemgetter
 from typing import Any, NoReturn
 
+import msgspec
 import simplejson
 
 from bridge.errors import shortened
@@ -57,6 +58,7 @@ def _unique(members: list[tuple[str, Any]]) -> dict[str, Any]:
 _EXACT = json.JSONDecoder(
     parse_float=Decimal, parse_constant=_refuse_constant, object_pairs_hook=_unique
 )
+_QUICK = msgspec.json.Decoder(float_hook=Decimal)
 _SYNTAX = json.JSONDecoder(parse_float=len, parse_int=len, parse_constant=_refuse_constant)
 _VERBATIM = json.JSONDecoder(
     parse_float=JsonNumber, parse_int=JsonNumber, parse_constant=_refuse_constant
@@ -107,6 +109,13 @@ def parse_json(data: bytes) -> Any:
     Raises:
         ValueError: it is not JSON, or parsing would drop a member whose name occurs twice.
     """
+    # msgspec is three times as fast, but silently drops such a member, and so a colon. It also
+    # refuses lone surrogates. So the standard library decides about any doubtful document.
+    with suppress(ValueError, ArithmeticError, RecursionError):
+        document = _QUICK.decode(data)
+        may_hide_colon = b"\\u003" in data
+        if not may_hide_colon and msgspec.json.encode(document).count(b":") == data.count(b":"):
+            return document
     try:
         return _decode(_EXACT, data)
     except ArithmeticError:

@@ -31,3 +31,11 @@ def test_bytes_are_base64_even_if_they_are_text():
 def test_a_byte_order_mark_is_not_json():
     assert not is_json(b"\xef\xbb\xbf{}")
     assert not are_json([b"{}", b"\xef\xbb\xbf{}"])
+
+
+@pytest.mark.parametrize(
+    "data", [b'{"a":1,"a":1}', b'[{"b":{"a":":","\\u0061":2}}]', b'{"a":1,"a":"\\u003A"}']
+)
+def test_a_repeated_name_is_refused(data):
+    with pytest.raises(ValueError, match="'a' occurs twice"):
+        parse_json(data)

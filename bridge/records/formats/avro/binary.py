@@ -1,16 +1,15 @@
-"""The schema with which fastavro writes and reads a type's bytes.
+"""The schema with which fastavro reads a type's bytes.
 
 It has the same encoding as the user's, but no logical types, defaults or names of the user's:
 fastavro's rules for them differ from Java's. A union with several branches besides null holds each
 in a record of one field, which adds no bytes and shows the reader which branch it got.
 """
 
-from collections.abc import Callable
 from typing import Any
 
 from bridge.records.formats.avro.model import NAMED, AvroType
 
-__all__ = ["binary_schema", "branch_datum", "branch_of", "symbol_datums"]
+__all__ = ["binary_schema", "branch_of", "symbol_datums"]
 
 
 def binary_schema(top: AvroType) -> Any:
@@ -53,15 +52,6 @@ def binary_schema(top: AvroType) -> Any:
 def symbol_datums(enum: AvroType) -> dict[str, str]:
     """Return the datum of each symbol."""
     return {symbol: f"s{n}" for n, symbol in enumerate(enum.attributes["symbols"])}
-
-
-def branch_datum(union: AvroType, part: AvroType) -> Callable[[object], object]:
-    """Return a function from the datum of a branch to that of its union."""
-    if _is_wrapped(union, part):
-        name = _wrapper(union, part)
-        return lambda datum: (name, {name: datum})
-    name = _name(part)
-    return lambda datum: (name, datum)
 
 
 def branch_of(datum: dict[str, Any]) -> tuple[int, Any]:

@@ -1,9 +1,10 @@
-"""Convert parsed JSON to an Avro datum, strictly.
+"""Convert parsed JSON to Avro's bytes, strictly.
 
 fastavro's own checks do not suffice: it rounds floats, cuts times short, and picks a union's branch
-by resemblance.
+by resemblance. Writing the bytes while checking is also cheaper than a second walk by fastavro.
 """
 
+from array import array
 from collections import Counter
 from dataclasses import replace
 from functools import partial
@@ -11,19 +12,27 @@ from typing import Any
 
 from bridge.documents import LimitError
 from bridge.errors import shortened
-from bridge.records.formats.avro.binary import branch_datum
+from bridge.records.formats.avro.binary import binary_schema
 from bridge.records.formats.avro.model import AvroType, Field, aliases_of, logical_type
 from bridge.records.formats.avro.rules import default_budget, is_default
 from bridge.records.formats.avro.scalars import (
     Converter,
     MismatchError,
+    ieee_bytes,
     not_a_number,
     read_big_decimal,
     scalar_converter,
     string,
 )
 from bridge.records.formats.avro.times import TimeRules, TimeType, is_time
-from bridge.records.formats.avro.unions import Union, best_named, is_discriminator, names
+from bridge.records.formats.avro.unions import (
+    Union,
+    best_named,
+    branch_index,
+    is_discriminator,
+    names,
+)
+from bridge.records.record_bytes import VARINTS, framed
 
 __all__ = ["JsonConverter"]
 
@@ -40,19 +49,19 @@ class JsonConverter:
         self._records: dict[AvroType, _Record] = {}
         self._results: dict[Any, Any] = {}
         self._checked, self._expanded = default_budget(), default_budget()
-        self._to_top: Converter = lambda datum: datum
+        self._prefix = b""
         if top.kind == "union":
             named = best_named({part: names(event_type, part) for part in top.parts})
             if len(named) == 1:
-                self._to_top, top = branch_datum(top, named[0]), named[0]
+                self._prefix, top = branch_index(top, named[0]), named[0]
         self._convert = self._compile(top)
         if top in self._records:
             self._records[top].event_type = event_type
 
-    def convert(self, value: Any) -> object:
-        """Return the argument of `AvroSchema.write`. Raises `MismatchError`."""
+    def convert(self, value: Any) -> bytes:
+        """Return a payload's bytes. Raises `MismatchError`."""
         try:
-            return self._to_top(self._convert(value))
+            return self._prefix + self._convert(value)
         finally:
             self._results.clear()
 
@@ -72,11 +81,11 @@ class JsonConverter:
 
     def _scalar(self, avro_type: AvroType, meant: dict[str, Any]) -> Converter:
         if avro_type.logical and is_time(avro_type.logical):
-            return TimeType(avro_type.logical, self._times).from_json
+            return partial(_time, TimeType(avro_type.logical, self._times))
         convert = scalar_converter(avro_type)
         # Avro ignores a logical type beside a field's name, but it shows the unit of the numbers.
         if avro_type.kind in ("int", "long") and (logical := logical_type(avro_type.kind, meant)):
-            as_time = TimeType(logical, self._times).from_json
+            as_time = partial(_time, TimeType(logical, self._times))
             return lambda value: convert(value) if type(value) is int else as_time(value)
         if (
             avro_type.kind == "bytes"
@@ -90,7 +99,12 @@ class JsonConverter:
         record = self._records[avro_type] = _Record(
             avro_type
         )  # before its fields, which may refer to it
+        types: dict[str, AvroType] = {}
         for field in avro_type.fields:
+            # A registry may hold a schema that repeats a field. Its bytes are written each time.
+            first = types.setdefault(field.name, field.type)
+            if first is not field.type and binary_schema(first) != binary_schema(field.type):
+                raise MismatchError(f"has the field {shortened(field.name)} with two types")
             record.fields[field.name] = self._compile(field.type, field.attributes)
             if "default" in field.attributes:
                 try:
@@ -101,30 +115,32 @@ class JsonConverter:
                     record.unreadable_defaults.add(field.name)
         return record
 
-    def _default(self, avro_type: AvroType, value: Any) -> object:
-        """Return the datum of a default. Java accepts some in a schema that it cannot read."""
+    def _default(self, avro_type: AvroType, value: Any) -> bytes:
+        """Return the bytes of a default. Java accepts some in a schema that it cannot read."""
         if avro_type.kind == "union":
             fitting = (part for part in avro_type.parts if is_default(part, value, self._checked))
             part = next(fitting, avro_type.parts[0])
-            return branch_datum(avro_type, part)(self._default(part, value))
+            return branch_index(avro_type, part) + self._default(part, value)
         with self._expanded.value(len(value) if isinstance(value, str) else 0):
             match avro_type.kind:
                 case "array":
-                    return [self._default(avro_type.parts[0], item) for item in value]
+                    return _block([self._default(avro_type.parts[0], item) for item in value])
                 case "map":
-                    return {
-                        string(k): self._default(avro_type.parts[0], v) for k, v in value.items()
-                    }
+                    part = avro_type.parts[0]
+                    return _block([string(k) + self._default(part, v) for k, v in value.items()])
                 case "record":
-                    return {
-                        f.name: self._default(f.type, value.get(f.name, _default_of(f)))
+                    return b"".join(
+                        self._default(f.type, value.get(f.name, _default_of(f)))
                         for f in avro_type.fields
-                    }
+                    )
             return self._scalar_default(avro_type, value)
 
-    def _scalar_default(self, avro_type: AvroType, value: Any) -> object:
-        if avro_type.kind in ("float", "double"):
-            return float(value)
+    def _scalar_default(self, avro_type: AvroType, value: Any) -> bytes:
+        if avro_type.kind == "double":
+            return ieee_bytes("double", float(value))
+        if avro_type.kind == "float":
+            (nearest,) = array("f", [float(value)])  # infinite if it is too large, as in Java
+            return ieee_bytes("float", nearest)
         if avro_type.kind not in ("bytes", "fixed"):
             is_stored = avro_type.logical not in ("uuid", "time-millis", "time-micros")
             return self._scalar(
@@ -138,7 +154,7 @@ class JsonConverter:
             or (avro_type.logical == "big-decimal" and read_big_decimal(data) is None)
         ):
             raise MismatchError("is malformed")
-        return data
+        return data if avro_type.kind == "fixed" else framed(data)
 
 
 def _default_of(field: Field) -> Any:
@@ -150,18 +166,19 @@ class _Record:
 
     def __init__(self, record: AvroType) -> None:
         self._type = record
+        self._order = [field.name for field in record.fields]
         self.fields: dict[str, Converter] = {}
-        self.defaults: dict[str, object] = {}
+        self.defaults: dict[str, bytes] = {}
         self.unreadable_defaults: set[str] = set()
         self.event_type: str | None = None
         aliases = [(a, f.name) for f in record.fields for a in set(aliases_of(f.attributes))]
         uses = Counter(alias for alias, _ in aliases)
         self._aliases = {alias: name for alias, name in aliases if uses[alias] == 1}
 
-    def convert(self, value: Any) -> object:
+    def convert(self, value: Any) -> bytes:
         if type(value) is not dict:
             raise MismatchError.of_type(value, "an object")
-        fields, datum = self.fields, {**self.defaults}
+        fields, datum = self.fields, self.defaults.copy()
         if not value.keys() <= fields.keys():
             value = self._by_field(value)
         if len(value) < len(fields):
@@ -177,7 +194,7 @@ class _Record:
                 datum[name] = fields[name](item)
             except MismatchError as e:
                 raise e.within(f".{name}") from None
-        return datum
+        return b"".join([datum[name] for name in self._order])
 
     def _by_field(self, value: dict[str, Any]) -> dict[str, Any]:
         """Replace aliases, and leave out a member that only names this record."""
@@ -196,24 +213,34 @@ class _Record:
         return found
 
 
-def _array(convert: Converter, value: Any) -> object:
+def _time(time_type: TimeType, value: Any) -> bytes:
+    return VARINTS[time_type.from_json(value)]
+
+
+def _array(convert: Converter, value: Any) -> bytes:
     if type(value) is not list:
         raise MismatchError.of_type(value, "an array")
-    datum: list[object] = []
+    items: list[bytes] = []
     try:
-        datum.extend(map(convert, value))
+        items.extend(map(convert, value))
     except MismatchError as e:
-        raise e.within(f"[{len(datum)}]") from None
-    return datum
+        raise e.within(f"[{len(items)}]") from None
+    return _block(items)
 
 
-def _map(convert: Converter, value: Any) -> object:
+def _map(convert: Converter, value: Any) -> bytes:
     if type(value) is not dict:
         raise MismatchError.of_type(value, "an object")
-    datum = {}
+    entries = []
     for key, item in value.items():
         try:
-            datum[string(key)] = convert(item)
+            data = convert(item)
+            entries.append(string(key) + data)
         except MismatchError as e:
             raise e.within(f".{shortened(key)}") from None
-    return datum
+    return _block(entries)
+
+
+def _block(items: list[bytes]) -> bytes:
+    """Return the bytes of an array or a map: one block, and the empty one that ends it."""
+    return b"".join([VARINTS[len(items)], *items, b"\0"]) if items else b"\0"

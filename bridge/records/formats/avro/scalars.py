@@ -1,4 +1,4 @@
-"""Convert JSON scalars to Avro values, refusing whatever would not be read back the same."""
+"""Convert JSON scalars to Avro's bytes, refusing whatever would not be read back the same."""
 
 import base64
 import io
@@ -10,14 +10,15 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
-from fastavro import parse_schema, schemaless_reader, schemaless_writer
+from fastavro import parse_schema, schemaless_reader
 
-from bridge.records.formats.avro.binary import symbol_datums
 from bridge.records.formats.avro.model import AvroType
+from bridge.records.record_bytes import VARINTS, framed
 
 __all__ = [
     "Converter",
     "MismatchError",
+    "ieee_bytes",
     "integer",
     "not_a_number",
     "read_big_decimal",
@@ -26,8 +27,11 @@ __all__ = [
     "string",
 ]
 
-Converter = Callable[[Any], Any]
-"""Returns the Avro datum of a JSON value, or raises `MismatchError`."""
+Converter = Callable[[Any], bytes]
+"""Returns Avro's bytes for a JSON value, or raises `MismatchError`.
+
+Avro writes numbers and lengths as Kafka's records do.
+"""
 
 _UUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]{1,9})?")
@@ -39,6 +43,9 @@ _BIG_DECIMAL = parse_schema(
     }
 )
 _INT64_DIGITS = 19
+_IEEE = {"float": struct.Struct("<f"), "double": struct.Struct("<d")}
+_SAFE_DIGITS = {"float": 6, "double": 15}
+"""Every number with so many digits and without an exponent is read back the same."""
 _JSON_TYPES = {
     type(None): "null",
     bool: "a boolean",
@@ -85,7 +92,8 @@ def scalar_converter(scalar: AvroType) -> Converter:
         case kind, "uuid":
             return _uuid if kind == "string" else _fixed_uuid
         case "enum", _:
-            return partial(_symbol, symbol_datums(scalar))
+            symbols = {symbol: VARINTS[n] for n, symbol in enumerate(attributes["symbols"])}
+            return partial(_symbol, symbols)
         case "bytes" | "fixed", _:
             convert = partial(_bytes, size)
             is_meant = attributes.get("logicalType") == "decimal"
@@ -93,7 +101,7 @@ def scalar_converter(scalar: AvroType) -> Converter:
     return _PRIMITIVE[scalar.kind]
 
 
-def not_a_number(convert: Converter, value: object) -> object:
+def not_a_number(convert: Converter, value: object) -> bytes:
     """Convert bytes that were meant to be a decimal: a number such as "1250" is Base64 too."""
     if type(value) in (int, Decimal) or (type(value) is str and _NUMBER.fullmatch(value)):
         raise MismatchError("is a number, but Avro ignores its decimal; see `bridge schema check`")
@@ -116,31 +124,37 @@ def read_big_decimal(data: bytes) -> Decimal | None:
     return None
 
 
-def _null(value: object) -> None:
+def _null(value: object) -> bytes:
     if value is not None:
         raise MismatchError.of_type(value, "null")
+    return b""
 
 
-def _boolean(value: object) -> bool:
+def _boolean(value: object) -> bytes:
     if type(value) is not bool:
         raise MismatchError.of_type(value, "a boolean")
-    return value
+    return b"\1" if value else b"\0"
 
 
-def string(value: object) -> str:
+def string(value: object) -> bytes:
     """Convert a string."""
     if type(value) is not str:
         raise MismatchError.of_type(value, "a string")
-    if not value.isascii():
-        try:
-            value.encode()
-        except UnicodeEncodeError:
-            raise MismatchError("holds a lone surrogate, which is not Unicode") from None
-    return value
+    try:
+        data = value.encode()
+    except UnicodeEncodeError:
+        raise MismatchError("holds a lone surrogate, which is not Unicode") from None
+    return VARINTS[len(data)] + data
+
+
+def _text(value: Any) -> str:
+    """Return a value that `string` accepts."""
+    string(value)
+    return str(value)
 
 
 def integer(bits: int, value: object) -> int:
-    """Convert a whole number that fits in `bits`."""
+    """Return a whole number that fits in `bits`."""
     if type(value) is Decimal:
         if value != value.to_integral_value():
             raise MismatchError("has a fraction, but must be an integer")
@@ -152,22 +166,33 @@ def integer(bits: int, value: object) -> int:
     return value
 
 
-def _float(kind: str, value: object) -> float:
+def _varint(bits: int, value: object) -> bytes:
+    return VARINTS[integer(bits, value)]
+
+
+def ieee_bytes(kind: str, number: float) -> bytes:
+    """Return the nearest ``float`` or ``double``. Raises OverflowError."""
+    return _IEEE[kind].pack(number)
+
+
+def _float(kind: str, value: object) -> bytes:
     """Accept a number if the nearest float has the same digits, as far as they are written."""
     if type(value) is not Decimal and type(value) is not int:
         raise MismatchError.of_type(value, "a number")
+    text = str(value)
+    try:
+        data = _IEEE[kind].pack(float(text))
+    except OverflowError:
+        raise MismatchError("is too large for a float") from None
+    if len(text) <= _SAFE_DIGITS[kind] and "E" not in text:
+        return data
     exact = Decimal(value)
-    nearest = float(exact)
-    if kind == "float":
-        try:
-            (nearest,) = struct.unpack("f", struct.pack("f", nearest))
-        except OverflowError:
-            raise MismatchError("is too large for a float") from None
+    (nearest,) = _IEEE[kind].unpack(data)
     if Decimal(repr(nearest)) != exact:
         digits = len(bytes(exact.as_tuple().digits).rstrip(b"\0"))
         if Decimal(f"{nearest:.{digits - 1}e}") != exact:
             raise MismatchError(f"would be rounded in a {kind}; use a decimal")
-    return nearest
+    return data
 
 
 def _number(value: object) -> Decimal:
@@ -188,16 +213,23 @@ def _decimal(precision: int, scale: int, size: int | None, value: object) -> byt
     if len(significant) + zeros > precision:
         raise MismatchError(f"has too many digits for decimal({precision}, {scale})")
     unscaled = int(Decimal((sign, tuple(significant), zeros)))
-    return unscaled.to_bytes(size or unscaled.bit_length() // 8 + 1, signed=True)
+    data = unscaled.to_bytes(size or unscaled.bit_length() // 8 + 1, signed=True)
+    return framed(data) if size is None else data
+
+
+def _base64(value: object) -> bytes:
+    text = _text(value)
+    try:
+        return base64.b64decode(text, validate=True)
+    except ValueError:
+        raise MismatchError("is not Base64") from None
 
 
 def _bytes(size: int | None, value: object) -> bytes:
-    text = string(value)
-    try:
-        data = base64.b64decode(text, validate=True)
-    except ValueError:
-        raise MismatchError("is not Base64") from None
-    if size is not None and len(data) != size:
+    data = _base64(value)
+    if size is None:
+        return framed(data)
+    if len(data) != size:
         raise MismatchError(f"has {len(data)} bytes, not {size}")
     return data
 
@@ -205,40 +237,42 @@ def _bytes(size: int | None, value: object) -> bytes:
 def _big_decimal(value: object) -> bytes:
     """Convert a number, or accept the encoded bytes in Base64."""
     if type(value) is str and not _NUMBER.fullmatch(value):
-        if read_big_decimal(data := _bytes(None, value)) is None:
+        if read_big_decimal(data := _base64(value)) is None:
             raise MismatchError.of_type(value, "a decimal number")
-        return data
+        return framed(data)
     _, digits, exponent = _number(value).as_tuple()
-    scale, out = integer(32, -int(exponent)), io.BytesIO()
-    unscaled = _decimal(len(digits), scale, None, value)
-    schemaless_writer(out, _BIG_DECIMAL, {"unscaled": unscaled, "scale": scale})
-    return out.getvalue()
+    scale = integer(32, -int(exponent))
+    return framed(_decimal(len(digits), scale, None, value) + VARINTS[scale])
 
 
-def _symbol(datums: Mapping[str, str], value: object) -> str:
-    if (datum := datums.get(string(value))) is None:
+def _symbol(symbols: Mapping[str, bytes], value: object) -> bytes:
+    if (data := symbols.get(_text(value))) is None:
         raise MismatchError("is not a symbol of its enum")
-    return datum
+    return data
 
 
-def _uuid(value: object) -> str:
-    if not _UUID.fullmatch(text := string(value)):
+def _uuid_text(value: object) -> str:
+    if not _UUID.fullmatch(text := _text(value)):
         raise MismatchError("is not a UUID")
     return text
 
 
+def _uuid(value: object) -> bytes:
+    return framed(_uuid_text(value))
+
+
 def _fixed_uuid(value: object) -> bytes:
     """Convert a UUID, or accept its bytes in Base64."""
-    if string(value).endswith("=="):
+    if _text(value).endswith("=="):
         return _bytes(16, value)
-    return bytes.fromhex(_uuid(value).replace("-", ""))
+    return bytes.fromhex(_uuid_text(value).replace("-", ""))
 
 
 _PRIMITIVE: dict[str, Converter] = {
     "null": _null,
     "boolean": _boolean,
-    "int": partial(integer, 32),
-    "long": partial(integer, 64),
+    "int": partial(_varint, 32),
+    "long": partial(_varint, 64),
     "float": partial(_float, "float"),
     "double": partial(_float, "double"),
     "bytes": partial(_bytes, None),

@@ -78,7 +78,7 @@ class AvroSchema:
         return list(dict.fromkeys(ignored_parts(self._types)))
 
     def write(self, datum: object) -> bytes:
-        """Encode the result of `JsonConverter`. Plain values do, except for enums and choices."""
+        """Encode plain values. Enums and unions with several choices need a `JsonConverter`."""
         out = io.BytesIO()
         schemaless_writer(out, self._binary, datum)
         return out.getvalue()

@@ -59,7 +59,7 @@ class TypedAvroFormat(RecordFormat):
             raise UnencodableError(f"${e.path} {e} ({schema.name})") from None
         except ValueError as e:
             raise UnencodableError(f"its payload is not valid JSON: {e}") from None
-        return framed(row, schema, schema.write(datum), self._schema_id(topic, schema))
+        return framed(row, schema, datum, self._schema_id(topic, schema))
 
     def _compile(self, row: JournalRow, event_type: str) -> tuple[AvroSchema, JsonConverter]:
         fetch = self._registered.get(event_type)
@@ -73,7 +73,7 @@ class TypedAvroFormat(RecordFormat):
             )
         try:
             found = schema, JsonConverter(schema.type, event_type, self._times)
-        except LimitError as e:
+        except (LimitError, MismatchError) as e:
             raise UnencodableError(f"its schema {schema.name} {e}") from None
         self._converters[event_type] = found
         return found

@@ -5,11 +5,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from bridge.errors import shortened
-from bridge.records.formats.avro.binary import branch_datum
 from bridge.records.formats.avro.model import NAMED, AvroType, aliases_of
 from bridge.records.formats.avro.scalars import Converter, MismatchError
+from bridge.records.record_bytes import VARINTS
 
-__all__ = ["Union", "best_named", "is_discriminator", "mean_the_same", "names"]
+__all__ = ["Union", "best_named", "branch_index", "is_discriminator", "mean_the_same", "names"]
 
 _DISCRIMINATOR: Final = re.compile(r"@class|.*(type|kind)", re.IGNORECASE)
 _PLAIN_DISCRIMINATOR: Final = re.compile(r"(@|\$|_|event_?)?(type|kind)|@class", re.IGNORECASE)
@@ -26,7 +26,7 @@ class _AmbiguousError(MismatchError):
 class _Branch(NamedTuple):
     type: AvroType
     convert: Converter
-    to_union: Converter
+    prefix: bytes
 
 
 class Union:
@@ -43,38 +43,38 @@ class Union:
     ) -> None:
         self._branches: dict[str, _Branch] = {}
         for part, convert in zip(union.parts, converters, strict=True):
-            self._branches.setdefault(part.name, _Branch(part, convert, branch_datum(union, part)))
-        self._is_nullable = self._branches.pop("null", None) is not None
+            self._branches.setdefault(part.name, _Branch(part, convert, branch_index(union, part)))
+        self._null = self._branches.pop("null", None)
         self._only = next(iter(self._branches.values())) if len(self._branches) == 1 else None
         self._results = results
 
-    def convert(self, value: Any) -> object:
-        """Return the union's datum. Raises `MismatchError`."""
-        if value is None and self._is_nullable:
-            return "null", None
-        if type(value) is not dict or (self._only and not self._wrapped(value)):
-            return (
-                self._only.to_union(self._only.convert(value))
-                if self._only
-                else self._choose(value)
-            )
+    def convert(self, value: Any) -> bytes:
+        """Return the union's bytes. Raises `MismatchError`."""
+        if value is None and self._null:
+            return self._null.prefix
+        is_object = type(value) is dict
+        if self._only and not (is_object and self._wrapped(value)):
+            return self._only.prefix + self._only.convert(value)
+        if not is_object:
+            return self._choose(value)
         key = (self, id(value))
         if key not in self._results:
             try:
                 self._results[key] = value, self._choose(value)
             except MismatchError as e:
                 self._results[key] = value, e
-        result = self._results[key][1]
+        result: bytes | MismatchError = self._results[key][1]
         if isinstance(result, MismatchError):
             raise type(result)(*result.args).within(result.path)
         return result
 
-    def _choose(self, value: Any) -> object:
-        fits: dict[AvroType, object] = {}
+    def _choose(self, value: Any) -> bytes:
+        fits: dict[AvroType, bytes | MismatchError] = {}
+        datum: bytes | MismatchError
         errors: dict[AvroType, MismatchError] = {}
         for branch, content, step in self._readings(value):
             try:
-                datum = branch.to_union(branch.convert(content))
+                datum = branch.prefix + branch.convert(content)
             except _AmbiguousError as e:
                 datum = e.within(step)
             except MismatchError as e:
@@ -122,6 +122,11 @@ class Union:
         if name in self._branches:
             return [self._branches[name]]
         return [b for b in self._branches.values() if b.type.name.rpartition(".")[2] == name]
+
+
+def branch_index(union: AvroType, part: AvroType) -> bytes:
+    """Return the bytes that precede a value of a union's branch."""
+    return VARINTS[union.parts.index(part)]
 
 
 def mean_the_same(branches: Sequence[AvroType], value: object) -> bool:
