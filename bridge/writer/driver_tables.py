@@ -7,22 +7,19 @@ inside SQLAlchemy's `greenlet_spawn`, like SQLAlchemy's own.
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import AbstractContextManager, AsyncExitStack, contextmanager, suppress
 from inspect import isawaitable
 from typing import Any, cast
 
-from sqlalchemy.util import await_only
-
 from bridge.errors import ConfigError
-from bridge.writer.encoding import EventFields, EventRow
+from bridge.writer.encoding import EventFields, EventRow, json_text
 from bridge.writer.one_statement import Outcome, statement, values_of
 from bridge.writer.port import HAS_SNAPSHOT_ISOLATION, WITHOUT_SNAPSHOT_ISOLATION
-from bridge.writer.tables import bridge_events, json_text
 
 __all__ = ["AsyncpgTable", "DjangoTable", "PsycopgTable"]
 
-_COLUMNS = tuple(bridge_events.c.keys())
+_COLUMNS = tuple(EventRow.__annotations__)
 _JSON_COLUMNS = ("tags", "metadata")
 _POSTGRES_READS = {"tags": "array_to_json(tags)::text", "metadata": "metadata::text"}
 _POSTGRES_CASTS = {"tags": "::text[]", "metadata": "::text::jsonb"}
@@ -190,8 +187,14 @@ class DjangoTable(_DriverTable):
         return cause if isinstance(cause, self._connection.Database.IntegrityError) else None
 
 
+def _awaited[T](awaitable: Awaitable[T]) -> T:
+    from sqlalchemy.util import await_only  # noqa: PLC0415 - slow, and only asyncio needs it
+
+    return await_only(awaitable)
+
+
 def _result(value: Any) -> Any:
-    return await_only(value) if isawaitable(value) else value
+    return _awaited(value) if isawaitable(value) else value
 
 
 @contextmanager
@@ -202,13 +205,13 @@ def _entered(manager: Any) -> Iterator[Any]:
             yield value
         return
     stack = AsyncExitStack()
-    value = await_only(stack.enter_async_context(manager))
+    value = _awaited(stack.enter_async_context(manager))
     try:
         yield value
     except BaseException as error:
-        await_only(stack.__aexit__(type(error), error, error.__traceback__))
+        _awaited(stack.__aexit__(type(error), error, error.__traceback__))
         raise
-    await_only(stack.aclose())
+    _awaited(stack.aclose())
 
 
 class PsycopgTable(_DriverTable):
@@ -267,8 +270,8 @@ class AsyncpgTable(_DriverTable):
     def _fetch(self, sql: str, *values: object) -> Sequence[Sequence[Any]]:
         from asyncpg import Record  # type: ignore[import-untyped]  # noqa: PLC0415 - optional
 
-        rows: list[Any] = await_only(self._connection.fetch(sql, *values, record_class=Record))
+        rows: list[Any] = _awaited(self._connection.fetch(sql, *values, record_class=Record))
         return rows
 
     def _execute_many(self, sql: str, rows: Sequence[Sequence[object]]) -> None:
-        await_only(self._connection.executemany(sql, rows))
+        _awaited(self._connection.executemany(sql, rows))

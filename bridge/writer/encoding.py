@@ -25,7 +25,7 @@ from bridge.writer.lazy_strings import is_lazy_string
 from bridge.writer.losses import first_loss
 from bridge.writer.models import codec_of
 
-__all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events"]
+__all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "json_text"]
 
 _KEY_HINT = "convert the keys with str(); of an Enum, take the value"
 _LOSS_HINT = (
@@ -50,6 +50,11 @@ class EventRow(EventFields):
 
     persistence_id: str
     sequence_nr: int
+
+
+def json_text(value: object) -> str:
+    """Return tags or metadata as a text column stores them."""
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
 @contextmanager

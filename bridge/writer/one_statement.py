@@ -10,9 +10,8 @@ from functools import lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
-from bridge.writer.encoding import EventFields
+from bridge.writer.encoding import EventFields, json_text
 from bridge.writer.events import BIGINT_MAX
-from bridge.writer.tables import json_text
 
 __all__ = ["MAX_EVENTS", "Outcome", "statement", "values_of"]
 

@@ -12,12 +12,10 @@ from bridge.writer.encoding import check_id
 from bridge.writer.events import Model
 from bridge.writer.models import codec_of
 from bridge.writer.port import EventTable
-from bridge.writer.sqlalchemy_table import head_of
 from bridge.writer.targets import AsyncTarget, SyncTarget, run_async, table_of
 
 __all__ = [
     "RecordedEvent",
-    "head_of",
     "last_sequence_nr",
     "last_sequence_nr_async",
     "read_events",

@@ -17,7 +17,7 @@ from bridge.writer.one_statement import Outcome
 from bridge.writer.port import HAS_SNAPSHOT_ISOLATION, WITHOUT_SNAPSHOT_ISOLATION
 from bridge.writer.tables import bridge_counter, bridge_events, counted_events
 
-__all__ = ["SqlAlchemyTable", "head_of"]
+__all__ = ["SqlAlchemyTable"]
 
 
 class _UpdateOfLatest(Update):
@@ -38,21 +38,14 @@ def _one_statement(schema: str | None, events: int) -> Executable:
     return text(one_statement.statement(table, events, ":p{}"))
 
 
-def head_of(connection: Connection, persistence_id: str, options: dict[str, Any]) -> int:
-    """Return the last sequence number of an id that is already validated."""
-    statement = select(func.coalesce(func.max(bridge_events.c.sequence_nr), 0)).where(
-        bridge_events.c.persistence_id == persistence_id
-    )
-    head: int = connection.execute(statement, execution_options=options).scalar_one()
-    return head
-
-
 class SqlAlchemyTable:
-    """An `EventTable` whose statements run with the execution options `options`."""
+    """An `EventTable` in `schema`, or else in the schema that the connection chooses."""
 
-    def __init__(self, connection: Connection, options: dict[str, Any]) -> None:
+    def __init__(self, connection: Connection, schema: str | None) -> None:
         self._connection = connection
-        self._options = options
+        self._options: dict[str, Any] = {}
+        if schema is not None:
+            self._options["schema_translate_map"] = {None: schema}
 
     def join_transaction(self) -> None:
         if self._is_autocommit():
@@ -89,7 +82,11 @@ class SqlAlchemyTable:
         return Outcome(*connection.execute(statement, named).one())
 
     def head(self, persistence_id: str) -> int:
-        return head_of(self._connection, persistence_id, self._options)
+        statement = select(func.coalesce(func.max(bridge_events.c.sequence_nr), 0)).where(
+            bridge_events.c.persistence_id == persistence_id
+        )
+        head: int = self._execute(statement).scalar_one()
+        return head
 
     def rows(self, persistence_id: str, after: int) -> list[EventRow]:
         columns = bridge_events.c

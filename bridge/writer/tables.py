@@ -11,22 +11,18 @@ from sqlalchemy import BigInteger, Column, Dialect, Integer, LargeBinary, MetaDa
 from sqlalchemy.dialects.postgresql import ARRAY, JSONB
 from sqlalchemy.types import TypeDecorator
 
+from bridge.writer.encoding import json_text
+
 __all__ = [
     "MYSQL_DIALECTS",
     "bridge_counter",
     "bridge_events",
     "counted_events",
-    "json_text",
     "metadata",
 ]
 
 MYSQL_DIALECTS: Final = ("mysql", "mariadb")
 """SQLAlchemy's dialect names, which follow the URL's scheme."""
-
-
-def json_text(value: object) -> str:
-    """Return tags or metadata as a text column stores them."""
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
 class _JsonText(TypeDecorator[Any]):

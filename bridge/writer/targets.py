@@ -1,28 +1,21 @@
 """The connections and sessions that the writer's calls accept."""
 
+# ruff: noqa: PLC0415 - SQLAlchemy is slow to import, and Django and psycopg do without it
+
 import sys
 from collections.abc import Callable
-from typing import Any, Protocol
-
-from sqlalchemy import Connection
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
-from sqlalchemy.orm import Session, scoped_session
-from sqlalchemy.util import greenlet_spawn
+from typing import TYPE_CHECKING, Any, Protocol
 
 from bridge.errors import ConfigError
 from bridge.writer.driver_tables import AsyncpgTable, DjangoTable, PsycopgTable
 from bridge.writer.port import EventTable
-from bridge.writer.sqlalchemy_table import SqlAlchemyTable
 
-__all__ = [
-    "AsyncTarget",
-    "SyncTarget",
-    "connection_of",
-    "in_schema",
-    "run_async",
-    "run_sync",
-    "table_of",
-]
+if TYPE_CHECKING:
+    from sqlalchemy import Connection
+    from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
+    from sqlalchemy.orm import Session, scoped_session
+
+__all__ = ["AsyncTarget", "SyncTarget", "run_async", "table_of"]
 
 
 # Protocols, so that annotations need none of these packages.
@@ -48,6 +41,11 @@ type SyncTarget = (
 type AsyncTarget = AsyncConnection | AsyncSession | _PsycopgAsyncConnection | _AsyncpgConnection
 
 
+_SYNC_CLASSES = (
+    ("sqlalchemy", "Connection"),
+    ("sqlalchemy.orm", "Session"),
+    ("psycopg", "Connection"),
+)
 _SYNC = "Connection or Session of SQLAlchemy, or a connection of psycopg 3 or Django"
 _ASYNC = "AsyncConnection or AsyncSession of SQLAlchemy, or a connection of psycopg 3 or asyncpg"
 _PASS = "pass the connection or session that holds the transaction of your own changes"
@@ -59,7 +57,9 @@ def table_of(call: str, target: SyncTarget, schema: str | None) -> EventTable:
         return PsycopgTable(target, schema)
     if _is_django(target):
         return DjangoTable(target, schema)
-    return SqlAlchemyTable(connection_of(call, target), in_schema(schema))
+    from bridge.writer.sqlalchemy_table import SqlAlchemyTable
+
+    return SqlAlchemyTable(_connection_of(call, target), schema)
 
 
 async def run_async[T](
@@ -67,36 +67,34 @@ async def run_async[T](
 ) -> T:
     """Call `function` with the table in an asyncio target's transaction. Raises ConfigError."""
     if table := _async_table(target, schema):
+        from sqlalchemy.util import greenlet_spawn
+
         return await greenlet_spawn(function, table)
-    return await run_sync(call, target, lambda sync: function(table_of(call, sync, schema)))
+    return await _run_sync(call, target, lambda sync: function(table_of(call, sync, schema)))
 
 
-def connection_of(call: str, target: SyncTarget) -> Connection:
+def _connection_of(call: str, target: Any) -> Any:
     """Return the connection of a target of SQLAlchemy. Raises ConfigError, which names `call`."""
-    if isinstance(target, Connection):
+    if _is_instance(target, "sqlalchemy", "Connection"):
         return target
-    if isinstance(target, Session | scoped_session):
+    if _is_instance(target, "sqlalchemy.orm", "Session", "scoped_session"):
         return target.connection()
-    is_async = isinstance(target, AsyncConnection | AsyncSession) or _async_table(target, None)
+    is_async = _is_async_sqlalchemy(target) or _async_table(target, None)
     hint = f"use `await {call}_async(…)`" if is_async else _PASS
     raise ConfigError(f"{call} got {type(target).__name__}, not {_SYNC}", hint)
 
 
-async def run_sync[T](call: str, target: AsyncTarget, function: Callable[[SyncTarget], T]) -> T:
+async def _run_sync[T](call: str, target: Any, function: Callable[[SyncTarget], T]) -> T:
     """Call `function` with the synchronous form of a target of SQLAlchemy. Raises ConfigError."""
-    if isinstance(target, AsyncConnection | AsyncSession):
-        return await target.run_sync(function)
+    if _is_async_sqlalchemy(target):
+        result: T = await target.run_sync(function)
+        return result
     hint = _PASS
     if _is_django(target):
         hint = f"Django's transactions are synchronous: call `{call}` under `sync_to_async`"
-    elif isinstance(target, Connection | Session) or _is_instance(target, "psycopg", "Connection"):
+    elif any(_is_instance(target, module, name) for module, name in _SYNC_CLASSES):
         hint = f"use `{call}(…)`"
     raise ConfigError(f"{call}_async got {type(target).__name__}, not {_ASYNC}", hint)
-
-
-def in_schema(schema: str | None) -> dict[str, Any]:
-    """Return the execution options that place the journal's tables in a schema."""
-    return {} if schema is None else {"schema_translate_map": {None: schema}}
 
 
 def _async_table(target: object, schema: str | None) -> EventTable | None:
@@ -107,9 +105,13 @@ def _async_table(target: object, schema: str | None) -> EventTable | None:
     return None
 
 
-def _is_instance(target: object, module: str, name: str) -> bool:
-    """Test for a class without importing its module: it has no instances before that."""
-    return isinstance(target, getattr(sys.modules.get(module), name, ()))
+def _is_instance(target: object, module: str, *names: str) -> bool:
+    """Test for classes without importing their module: they have no instances before that."""
+    return any(isinstance(target, getattr(sys.modules.get(module), name, ())) for name in names)
+
+
+def _is_async_sqlalchemy(target: object) -> bool:
+    return _is_instance(target, "sqlalchemy.ext.asyncio", "AsyncConnection", "AsyncSession")
 
 
 def _is_django(target: object) -> bool:

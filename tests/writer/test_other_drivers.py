@@ -20,6 +20,7 @@ from sqlalchemy import text
 from bridge import writer
 from bridge.errors import ConfigError
 from bridge.writer import Event, SequenceConflictError, append, append_async, read_events
+from bridge.writer.tables import bridge_events
 
 PLACED = Event(type="Placed", payload={"total": 5}, tags=["orders"])
 ODD = Event(
@@ -220,7 +221,7 @@ def test_a_conflict_in_the_insert_leaves_the_transaction_usable(run):
             assert await client.call("last_sequence_nr", "x") == 0  # takes the snapshot
             with client.journal.engine.begin() as other:
                 other.execute(
-                    writer.tables.bridge_events.insert().values(
+                    bridge_events.insert().values(
                         persistence_id="x",
                         sequence_nr=2,
                         event_type="Other",
@@ -314,3 +315,8 @@ def test_django_does_not_commit_the_rest_of_a_transaction_that_the_database_ende
 def test_importing_the_writer_imports_no_driver():
     check = "import sys, bridge.writer; print({'django', 'psycopg', 'asyncpg'} & set(sys.modules))"
     assert subprocess.check_output([sys.executable, "-c", check], text=True) == "set()\n"
+
+
+def test_importing_the_writer_does_not_import_sqlalchemy():
+    code = "import sys, bridge.writer; assert 'sqlalchemy' not in sys.modules"
+    subprocess.run([sys.executable, "-c", code], check=True)
